@@ -5,7 +5,7 @@
 # Third-party packages are pinned by hash in the two lock files. Our own packages come only from this checkout.
 
 # A tag may be another image tomorrow, so for production add its digest: --build-arg BASE_IMAGE=<name>:<tag>@sha256:<digest>
-ARG BASE_IMAGE=docker.io/library/python:3.14-slim-trixie
+ARG BASE_IMAGE=docker.io/library/python:3.15-slim-trixie
 
 FROM ${BASE_IMAGE} AS build
 WORKDIR /src
@@ -25,7 +25,9 @@ RUN pip --python /opt/kruntimes install --no-index --no-deps --no-cache-dir --no
     # The folder /plugins comes last on the import path: packages in it add to those of the image, and replace
     # only bundled plugins.
     && echo /plugins > "$(/opt/kruntimes/bin/python -c 'import site; print(site.getsitepackages()[0])')/plugins.pth" \
-    && python -m compileall -q --invalidation-mode unchecked-hash /opt/kruntimes/lib
+    && python -m compileall -q --invalidation-mode unchecked-hash /opt/kruntimes/lib \
+    # venv copies its scripts with their modes, and in some builds of Python the group may write them.
+    && chmod -R g-w /opt/kruntimes
 # In an image that is built from this one, pip must keep the scheduler's packages at their versions. kruntimes-core is on no index,
 # where a stranger could publish the same name and version, so its constraint is the wheel itself.
 COPY deploy/pip.sh ./deploy/

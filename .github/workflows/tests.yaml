@@ -16,36 +16,25 @@ jobs:
   first-line:
     runs-on: ubuntu-24.04
     timeout-minutes: 30
-    strategy:
-      fail-fast: false
-      matrix:
-        python: ["3.11", "3.12", "3.13", "3.14", "3.15"]
     steps:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
       - uses: actions/setup-python@v6
         with:
-          python-version: ${{ matrix.python }}
+          python-version: "3.15"
       - run: python3 -m venv .venv && .venv/bin/pip install tox && .venv/bin/tox
-      # The second line runs most of these on only one Python.
-      - run: .venv/bin/tox -e heavy
 
   second-line:
     runs-on: ubuntu-24.04
     timeout-minutes: 120
-    env:
-      TOX_SKIP_MISSING_INTERPRETERS: "false"
     steps:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
-      # The environment `newest` needs the first of these. The last one becomes `python3`.
       - uses: actions/setup-python@v6
         with:
-          python-version: |
-            3.15
-            3.11
+          python-version: "3.15"
       # The package has promtool. Chromium comes with the runner.
       - run: sudo apt-get update && sudo apt-get install --yes --no-install-recommends prometheus
       - run: python3 -m venv .venv && .venv/bin/pip install tox
@@ -65,6 +54,6 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.14"
+          python-version: "3.15"
       - run: python3 -m venv .venv && .venv/bin/pip install tox
       - run: .venv/bin/tox -e ${{ matrix.environment }}

@@ -1,7 +1,5 @@
 """Summarises measurements as percentiles, time windows, and the spread over repeats."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from math import ceil

@@ -1,7 +1,5 @@
 """Builds the objects and status patches of a load, as users and Runtime Pods would write them."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import UTC, datetime
 

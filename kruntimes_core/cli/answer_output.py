@@ -4,8 +4,6 @@ The text begins with the explanation and the advice. The wide form adds the evid
 competing Runs, the filters, the Pods, the history, and the source of the answer.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 

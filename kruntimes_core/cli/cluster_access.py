@@ -5,8 +5,6 @@ Objects come from the API server. The transport is read-only unless the caller a
 context. If neither has one, we find the leader by its Lease, and kubectl forwards a local port to it.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os
@@ -15,7 +13,7 @@ from contextlib import ExitStack, closing
 from dataclasses import replace
 from functools import cached_property
 from http.client import HTTPConnection, HTTPException
-from typing import Any, Self, TypeVar, cast
+from typing import Any, Self, cast
 from urllib.parse import urlencode
 
 from kruntimes_core import __version__
@@ -45,7 +43,6 @@ from kruntimes_core.planner.planner import PlanInput
 
 __all__ = ["ClusterAccess", "PageError", "SchedulerUnreachableError", "both_failed"]
 
-T = TypeVar("T")
 _PAGE_SECONDS = 60.0
 _LONGEST_PROBLEM = 500
 _MAY_NOT_READ = "forbidden: ask for the permission to list Runs, Pods and PersistentWorkspaces"
@@ -173,14 +170,14 @@ class ClusterAccess:
         listed = self.call(lambda transport: read_watched(transport, sources, self._clock)).listed
         return cast("list[ObjectsListed | ObjectsUnavailable]", list(listed))
 
-    def list_runs(self, namespace: str | None, decode: Callable[[Mapping[str, Any]], T]) -> list[T]:
+    def list_runs[T](self, namespace: str | None, decode: Callable[[Mapping[str, Any]], T]) -> list[T]:
         """List the Runs of a namespace, or of all for None, and convert each with `decode`.
 
         Raises: `InputError` if they cannot be listed.
         """
         return self.call(lambda transport: list_runs(transport, namespace, self._clock, decode))
 
-    def call(self, use: Callable[[Transport], Awaitable[T]], *, may_write: bool = False) -> T:
+    def call[T](self, use: Callable[[Transport], Awaitable[T]], *, may_write: bool = False) -> T:
         """Call `use` with a transport to the API server, and return its result.
 
         Raises: `InputError` if `use` raises `ApiFailure`.
@@ -261,7 +258,7 @@ class ClusterAccess:
     def _has_kubeconfig(self) -> bool:
         return self._options.kubeconfig is not None or has_default_kubeconfig(self._environment)
 
-    def _with_api(self, use: Callable[[Transport], Awaitable[T]], *, may_write: bool = False) -> T:
+    def _with_api[T](self, use: Callable[[Transport], Awaitable[T]], *, may_write: bool = False) -> T:
         """Connect to the API server, and run `use` with a transport that retries failed requests."""
 
         async def connected(connection: Connection) -> T:

@@ -4,8 +4,6 @@ The answer normally comes from the leader's page `/answer`. If the leader cannot
 a plan, we plan on the live objects with the local plugins.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from http import HTTPStatus
 from typing import cast

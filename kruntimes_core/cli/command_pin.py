@@ -6,8 +6,6 @@ Helm, the first file wins. The official Python client takes a context from the f
 `helm upgrade --install` would install a second release.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import tempfile
@@ -50,7 +48,7 @@ class Pin:
         """Return the context that these options select without the pin, or None if it cannot be read."""
         try:
             return read_context(existing_files(kubeconfig, self.environment), name)
-        except (InputError, OSError):
+        except InputError, OSError:
             return None
 
     def is_ours(self, context: Context) -> bool:

@@ -4,8 +4,6 @@ No refusal may lead a user to change Helm's namespace unawares, because `helm up
 install a second release.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Callable, Collection, Mapping, Sequence

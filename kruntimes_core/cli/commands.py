@@ -1,12 +1,10 @@
 """The parts that commands share: exit codes, groups that import late, time limits for plugins."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable, Iterator, Mapping
 from enum import IntEnum
 from importlib import import_module
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 import click
 
@@ -17,7 +15,6 @@ if TYPE_CHECKING:
     from kruntimes_core.framework.profile import CurrentCall, LoadingStep
     from kruntimes_core.plugin_execution.command_watchdog import AttendedCalls
 
-T = TypeVar("T")
 
 PROGRAM = "kruntimes"
 COMPLETION = "_KRUNTIMES_COMPLETE"
@@ -57,7 +54,8 @@ class LazyGroup(KubectlStyleCommand, click.Group):
         lazy: the commands by name, each as `module:attribute`.
         works_alone: whether the group itself does something if no command is given.
         """
-        super().__init__(*arguments, **options | {"invoke_without_command": True})
+        options["invoke_without_command"] = True
+        super().__init__(*arguments, **options)
         self._lazy = lazy or {}
         self.works_alone = works_alone
 
@@ -94,11 +92,11 @@ class LazyGroup(KubectlStyleCommand, click.Group):
 class UnlimitedCalls:
     """Like `AttendedCalls`, but on the thread of the command, so that a debugger can stop in a plugin."""
 
-    def call(self, action: Callable[[], T]) -> T:
+    def call[T](self, action: Callable[[], T]) -> T:
         """Call the action on this thread, and return its result."""
         return action()
 
-    def values(self, values: Iterator[T]) -> Iterator[T]:
+    def values[T](self, values: Iterator[T]) -> Iterator[T]:
         """Return the iterator unchanged, so that it runs on this thread."""
         return values
 

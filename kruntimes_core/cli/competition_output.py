@@ -1,7 +1,5 @@
 """Formats paused Pods, holds, limits and the shares of tenants as text for `queue` and `plan`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from kruntimes_core.explanation.competition import tenant_text

@@ -3,8 +3,6 @@
 This module also computes the completions that these scripts and kubectl ask for.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Sequence
 

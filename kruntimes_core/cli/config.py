@@ -1,7 +1,5 @@
 """`kruntimes config`: check a configuration, and show what it means."""
 
-from __future__ import annotations
-
 import json
 import sys
 from collections.abc import Iterable, Iterator

@@ -1,7 +1,5 @@
 """`kruntimes drain`: make any change to Runtime Pods without ending a Run."""
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Sequence
 from contextlib import ExitStack

@@ -1,7 +1,5 @@
 """The options of `kruntimes guard`. The implementation is imported only when the command runs."""
 
-from __future__ import annotations
-
 import click
 
 from kruntimes_core.cli.commands import Exit

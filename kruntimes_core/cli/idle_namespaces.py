@@ -1,7 +1,5 @@
 """Recognizes the errors which show that no scheduler places the Runs of a namespace, and gives advice."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from kruntimes_core.cluster.informers.pause import Pause, PauseState

@@ -1,7 +1,5 @@
 """Runs `scale` and `drain` so that a signal or a closed terminal lets them reopen their Pods."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import signal

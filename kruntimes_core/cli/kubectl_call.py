@@ -1,7 +1,5 @@
 """Reads a call of kubectl or Helm as these programs do: its options, and the manifests that it names."""
 
-from __future__ import annotations
-
 import glob
 import os
 import re

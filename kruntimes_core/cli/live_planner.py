@@ -5,8 +5,6 @@ would place. We therefore also read its *last word* on each Pending Run, which i
 Run's message or in an Event. A last word can overrule the plan's decision.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Mapping, Sequence
 from dataclasses import dataclass, replace
 

@@ -1,7 +1,5 @@
 """The entry point of the command, and its subcommands. Every error becomes one line and an exit code."""
 
-from __future__ import annotations
-
 import contextlib
 import io
 import os
@@ -103,7 +101,7 @@ def main(
         _prepare_environment()
         code = _invoke(list(sys.argv[1:] if arguments is None else arguments), end, environment)
         out.flush()
-    except (KeyboardInterrupt, click.Abort):
+    except KeyboardInterrupt, click.Abort:
         return Exit.INTERRUPTED
     except OSError as error:
         return Exit.PIPE_CLOSED if lost_its_reader(error, streams) else _report_error(error, errors)

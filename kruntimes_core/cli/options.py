@@ -1,7 +1,5 @@
 """Options, and types of options, that several commands have."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Callable, Sequence
@@ -9,7 +7,7 @@ from contextlib import suppress
 from functools import wraps
 from math import isfinite
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 import click
 
@@ -21,7 +19,6 @@ from kruntimes_core.server.object_names import NAMESPACE_KIND, RUNTIME, Kind
 if TYPE_CHECKING:
     from kruntimes_core.framework.plugin_registry import PluginFile
 
-Command = TypeVar("Command", bound=Callable[..., Any])
 
 CONFIG = click.option(
     "--config", metavar="FILE", help="The configuration, or the chart's values. Default: all defaults."
@@ -73,10 +70,17 @@ def examples(*commands: str) -> str:
     return "\n  ".join(("\b\nExamples:", *commands))
 
 
-def in_order(*options: Callable[..., Any]) -> Callable[[Command], Command]:
+class Decorator(Protocol):
+    """Adds options to the function of a command."""
+
+    def __call__[Command: Callable[..., Any]](self, command: Command, /) -> Command:
+        """Return the same function."""
+
+
+def in_order(*options: Callable[..., Any]) -> Decorator:
     """Join options into one decorator. The help lists them in this order."""
 
-    def add(command: Command) -> Command:
+    def add[Command: Callable[..., Any]](command: Command) -> Command:
         for option in reversed(options):
             command = option(command)
         return command
@@ -89,7 +93,7 @@ def with_default(about: str, default: object) -> str:
     return about if default is None else f"{about} Default: {default}."
 
 
-def output_option(forms: Sequence[str], explained: str) -> Callable[[Command], Command]:
+def output_option(forms: Sequence[str], explained: str) -> Decorator:
     """Create `-o`, which a command gets as its argument `form`. The first of the forms is the default."""
     return click.option(
         "-o",
@@ -130,7 +134,7 @@ class FiniteRange(click.FloatRange):
 
 def number_option(
     *names: str, kind: click.ParamType[Any], about: str, default: float | None = None, unit: str = "N"
-) -> Callable[[Command], Command]:
+) -> Decorator:
     """Create a numeric option. Its help is `about`, followed by the default if there is one."""
     return click.option(*names, type=kind, metavar=unit, default=default, help=with_default(about, default))
 
@@ -156,7 +160,7 @@ class NameType(click.ParamType[str]):
 NAMESPACE = NameType(NAMESPACE_KIND, 63, "namespace name")
 
 
-def namespace_option(about: str) -> Callable[[Command], Command]:
+def namespace_option(about: str) -> Decorator:
     """Create `-n` with the help `about`."""
     return click.option("-n", "--namespace", type=NAMESPACE, metavar="NAME", help=about)
 
@@ -178,7 +182,7 @@ def namespace_options(about_one: str, about_all: str) -> Callable[[Callable[...,
     return add
 
 
-def filename_option(about: str, metavar: str = "FILE") -> Callable[[Command], Command]:
+def filename_option(about: str, metavar: str = "FILE") -> Decorator:
     """Create `-f`, whose values a command gets as its argument `filenames`."""
     about += " May be given many times."
     return click.option("-f", "--filename", "filenames", metavar=metavar, multiple=True, help=about)
@@ -197,7 +201,7 @@ class RuntimeName(click.ParamType[str]):
         return name
 
 
-def timeout_option(about: str) -> Callable[[Command], Command]:
+def timeout_option(about: str) -> Decorator:
     """Create `--timeout` with the help `about`. A command gets it as its argument `timeout_seconds`."""
 
     def in_seconds(ctx: click.Context, param: click.Parameter, given: str) -> float:
@@ -218,7 +222,7 @@ def timeout_option(about: str) -> Callable[[Command], Command]:
 
 def output_file_option(
     option: str, about: str, *, kind: str, extensions: Sequence[str], beginning: bytes, metavar: str = "FILE"
-) -> Callable[[Command], Command]:
+) -> Decorator:
     """Create an option for an output file, which refuses to overwrite a file of another kind.
 
     A file is of the right kind if it has one of the extensions, is empty, or has that beginning.
@@ -237,7 +241,7 @@ def output_file_option(
     return click.option(option, metavar=metavar, callback=checked, help=about)
 
 
-def html_option(about: str) -> Callable[[Command], Command]:
+def html_option(about: str) -> Decorator:
     """Create the option `--html`."""
     return output_file_option(
         "--html", about, kind="a report", extensions=(".html", ".htm"), beginning=b"<!doctype html>"
@@ -339,7 +343,7 @@ class DurationType(click.ParamType[DurationRange]):
 _LONGEST_RESOURCE = 63 - len("capacity.")
 
 
-def capacity_option(default_in_help: str, default: Sequence[str] = ()) -> Callable[[Command], Command]:
+def capacity_option(default_in_help: str, default: Sequence[str] = ()) -> Decorator:
     """Create `--capacity`. A command gets a quantity for each resource, or None if there is none."""
     return click.option(
         "--capacity",

@@ -1,7 +1,5 @@
 """Reads the objects of other namespaces for a plan, if a plugin counts the Runs of all served namespaces."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 
@@ -47,7 +45,7 @@ def served_namespaces(access: ClusterAccess) -> list[str] | None:
     """Ask the scheduler for its namespaces. The list is empty if it serves all, and None if it is unknown."""
     try:
         document = access.get("/namespaces")
-    except (SchedulerUnreachableError, PageError):
+    except SchedulerUnreachableError, PageError:
         return None
     if wrong_format(document, NAMESPACES_API_VERSION, {"namespaces"}):
         return None

@@ -1,7 +1,5 @@
 """The options of `kruntimes plan`. The implementation is imported only when the command runs."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import click

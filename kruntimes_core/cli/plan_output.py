@@ -1,7 +1,5 @@
 """What `kruntimes plan` prints: the decisions as a table or a document, and notes on standard error."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from datetime import UTC, datetime

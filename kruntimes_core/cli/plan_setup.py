@@ -4,8 +4,6 @@ That of `--config` comes first, and then the scheduler's. If the scheduler's can
 defaults replace it, because a stored dump must open on any machine.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, NamedTuple

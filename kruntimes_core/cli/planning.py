@@ -1,7 +1,5 @@
 """Reads the objects for `kruntimes plan`, and shows what the scheduler would decide for them."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator, Sequence
 from contextlib import nullcontext

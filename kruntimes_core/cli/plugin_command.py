@@ -1,7 +1,5 @@
 """Commands that call plugins: they capture what plugins print, and lend the terminal to a debugger."""
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Runs `kubectl port-forward` to the leader's debug port, for as long as a command needs it."""
 
-from __future__ import annotations
-
 import io
 import re
 import subprocess

@@ -3,8 +3,6 @@
 A scheduler does not know how a user reaches it, so the commands in its documents name no cluster.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterator, Sequence
 from functools import partial

@@ -1,16 +1,15 @@
 """The options that `kruntimes scheduler` and `kruntimes guard` share."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
+from typing import Any
 
 import click
 
 from kruntimes_core.cli.options import (
     CONTEXT,
     NAMESPACE,
-    Command,
     Count,
+    Decorator,
     in_order,
     number_option,
     with_default,
@@ -41,19 +40,19 @@ def _namespace_names(ctx: click.Context, param: click.Parameter, values: tuple[s
     return tuple(dict.fromkeys(NAMESPACE.convert(name, param, ctx) for name in names))
 
 
-def duration_option(name: str, default: str, about: str) -> Callable[[Command], Command]:
+def duration_option(name: str, default: str, about: str) -> Decorator:
     """Return an option whose value is a duration in seconds."""
     return click.option(
         name, type=GoDuration(), metavar="DURATION", default=default, help=with_default(about, default)
     )
 
 
-def address_option(name: str, default: str, about: str) -> Callable[[Command], Command]:
+def address_option(name: str, default: str, about: str) -> Decorator:
     """Return an option whose value is an address to listen on."""
     return click.option(name, metavar="ADDRESS", default=default, help=with_default(about, default))
 
 
-def probe_options(command: Command) -> Command:
+def probe_options[Command: Callable[..., Any]](command: Command) -> Command:
     """Add the addresses of the metrics and of the probes."""
     metrics = address_option("--metrics-bind-address", ":8080", "Where to serve /metrics; 0 switches it off.")
     probes = address_option(
@@ -65,7 +64,7 @@ def probe_options(command: Command) -> Command:
     return metrics(probes(command))
 
 
-def connection_and_log_options(*, about_namespaces: str, about_levels: str) -> Callable[[Command], Command]:
+def connection_and_log_options(*, about_namespaces: str, about_levels: str) -> Decorator:
     """Create the options that say how to reach the cluster, which namespaces to serve, and what to log."""
     kubeconfig = click.option(
         "--kubeconfig",

@@ -1,18 +1,14 @@
 """The options of a question about a Run, as `why` and `plan` take them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import wraps
-from typing import Any, TypeVar
+from typing import Any
 
 import click
 
 from kruntimes_core.cli.options import NAMESPACE
 from kruntimes_core.server.answer_query import QuestionOptions
 from kruntimes_core.server.object_names import POD, RUN, WORKSPACE
-
-T = TypeVar("T")
 
 
 def question_options(command: Callable[..., Any]) -> Callable[..., Any]:
@@ -65,7 +61,7 @@ def _added_pod(text: str) -> str:
     )
 
 
-def find_run(text: str, namespace: str | None, look_up: Callable[[str | None, str], T]) -> T:
+def find_run[T](text: str, namespace: str | None, look_up: Callable[[str | None, str], T]) -> T:
     """Parse a reference to a Run, and return what `look_up` finds for its namespace and name.
 
     text: `NAME` or `NAMESPACE/NAME`, after an optional kind.

@@ -1,7 +1,5 @@
 """`kruntimes scale`: change the number of a Runtime's Pods without ending a Run."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import click

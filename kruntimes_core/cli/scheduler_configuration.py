@@ -3,8 +3,6 @@
 It is only data. Its names select among the plugins that are installed here or given with `--plugin`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 

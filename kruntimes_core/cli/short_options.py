@@ -4,8 +4,6 @@ Click takes the equals sign of `-o=json` for a part of the value, which kubectl 
 the last value of a repeated option, and so would drop a file in silence.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from itertools import chain, islice
 from typing import Any

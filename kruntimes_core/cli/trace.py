@@ -1,7 +1,5 @@
 """`kruntimes trace` prints the Runs of a cluster, or of saved lists, as a trace for `kruntimes simulate`."""
 
-from __future__ import annotations
-
 import io
 import sys
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """`kruntimes ui`: opens the leader's live page, and keeps its address when another scheduler takes over."""
 
-from __future__ import annotations
-
 import os
 import sys
 import threading

@@ -4,8 +4,6 @@ It stays in our process group, so it can use the terminal, and gets Ctrl-C direc
 sent to `drain` alone must be passed on, because tools such as Helm skip their cleanup at a second signal.
 """
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import os

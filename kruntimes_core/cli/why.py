@@ -1,7 +1,5 @@
 """`kruntimes why`: asks the scheduler about one Run, or plans on live objects if it cannot be asked."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import click

@@ -11,8 +11,6 @@ A write that was sent and got no response may have been applied, or may still be
 such writes, so that the Lease is not released while one of them can still take effect.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections import Counter

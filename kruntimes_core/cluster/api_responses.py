@@ -4,8 +4,6 @@ A status code alone proves little: a mutating webhook may change or undo a patch
 be about a path, or come from a proxy.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Mapping
 from datetime import datetime

@@ -3,18 +3,14 @@
 Each part is given the clocks, so that tests can control the time.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from datetime import UTC, datetime
 from random import Random
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from kruntimes_core.engine.clock import Now
 from kruntimes_core.model.steps import Steps
-
-T = TypeVar("T")
 
 # This clock goes on while the machine is suspended, as the clocks of all other machines do: what was trusted
 # before a suspend must not be trusted after it. Elsewhere, fall back to the monotonic clock.
@@ -71,7 +67,7 @@ class TimeSlices:
             self.restart()
 
 
-async def in_short_slices(steps: Steps[T], clock: Clock) -> T:
+async def in_short_slices[T](steps: Steps[T], clock: Clock) -> T:
     """Compute something for a reader on the loop, and let other tasks run after each millisecond.
 
     A placement needs several iterations of the loop, so these slices are shorter than those of `TimeSlices`.

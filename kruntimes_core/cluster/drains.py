@@ -1,7 +1,5 @@
 """What the guard has in common with `scale` and `drain`: all three drain Pods, and wait for their Runs."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from kruntimes_core.model.fields import Object, condition, members, text, texts

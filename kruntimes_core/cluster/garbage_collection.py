@@ -7,8 +7,6 @@ now and then a full collection frees these too, so rarely that it takes a ten-th
 waiting Run has many more objects than one that has ended, so that collection waits until a long queue ends.
 """
 
-from __future__ import annotations
-
 import ctypes
 import gc
 import time

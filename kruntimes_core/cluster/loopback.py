@@ -1,7 +1,5 @@
 """Recognises the hosts that mean this machine alone. Clients and servers trust these more than others."""
 
-from __future__ import annotations
-
 from ipaddress import ip_address
 
 

@@ -3,8 +3,6 @@
 These are the check for overcommitted Pods and a dry run's comparer.
 """
 
-from __future__ import annotations
-
 from kruntimes_core.cluster.client.resources import ApiResource
 from kruntimes_core.cluster.observability.endpoints import HealthCheck
 from kruntimes_core.engine.events import Event

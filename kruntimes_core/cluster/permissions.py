@@ -4,8 +4,6 @@
 has refused a request, until such a request is permitted again or none has been refused for some minutes.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator, Iterable, Set
 from contextlib import aclosing
 from typing import NamedTuple
@@ -203,7 +201,7 @@ class PermissionTransport:
         self._permissions.note_response(call, response)
         return response
 
-    async def stream(self, call: Call) -> AsyncGenerator[bytes, None]:
+    async def stream(self, call: Call) -> AsyncGenerator[bytes]:
         """Stream as `Transport.stream` does, and record whether the stream was opened or refused."""
         opened = False
         async with aclosing(self._transport.stream(call)) as chunks:

@@ -1,7 +1,5 @@
 """Derives the smallest RBAC rules that let a scheduler list and watch what its plugins watch."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from itertools import groupby
 from typing import Any, NamedTuple

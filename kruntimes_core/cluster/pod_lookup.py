@@ -4,8 +4,6 @@ The request is a list, so the permissions that the watch of Pods needs are enoug
 and no resourceVersion, so the API server responds with the most recent state.
 """
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from datetime import datetime

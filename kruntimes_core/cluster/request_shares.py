@@ -1,7 +1,5 @@
 """Divides the requests in flight between the priorities, and between slow namespaces and the others."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from kruntimes_core.cluster.clock import Clock, loop_time

@@ -1,7 +1,5 @@
 """A development cluster in one process; its parts speak HTTP with each other, over loopback."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Mapping

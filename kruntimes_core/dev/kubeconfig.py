@@ -1,7 +1,5 @@
 """Writes the kubeconfig that leads kubectl, and any other client, to a development cluster."""
 
-from __future__ import annotations
-
 import errno
 import fcntl
 import os

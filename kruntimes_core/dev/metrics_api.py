@@ -1,7 +1,5 @@
 """A stand-in for the metrics API. Nothing is measured: it has the objects that the user applies."""
 
-from __future__ import annotations
-
 from kruntimes_core.fake_cluster.apiserver.server import ApiServer
 from kruntimes_core.framework.configuration import Profiles
 from kruntimes_core.planner.watched_input import declared_watches

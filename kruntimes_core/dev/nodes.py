@@ -1,7 +1,5 @@
 """The Nodes of a development cluster, with labels for plugins to read."""
 
-from __future__ import annotations
-
 from kruntimes_core.fake_cluster.apiserver.server import ApiServer
 from kruntimes_core.fake_cluster.runtimes.controllers import NODES
 from kruntimes_core.model.fields import ObjectDict

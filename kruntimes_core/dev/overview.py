@@ -1,7 +1,5 @@
 """What happens in a development cluster: counts of Runs for the summary, and overviews for a display."""
 
-from __future__ import annotations
-
 from collections import Counter, deque
 from collections.abc import Iterator
 from dataclasses import dataclass

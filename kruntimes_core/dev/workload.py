@@ -1,7 +1,5 @@
 """What arrives at a development cluster and when: plain Runs, or the demo, whose scenes show placement."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace

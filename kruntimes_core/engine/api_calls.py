@@ -5,8 +5,6 @@ A write first waits in the `CallQueue` as a `Pending...` value. When it is next,
 or has an unknown outcome (docs/design/scheduling.md).
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from dataclasses import dataclass
 from enum import Enum

@@ -17,8 +17,6 @@ Where work takes no time, as in a simulation, planning always keeps up and no pr
 Tests: `tests/engine/test_arbiter.py`, and `tests/engine/busy/test_turns.py` for what takes time.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Set
 from dataclasses import dataclass, field
 from functools import partial

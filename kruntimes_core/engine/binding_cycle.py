@@ -21,8 +21,6 @@ change a patch. After a 404, the Run is forgotten only if a read reports that Ru
 same 404 from a CRD without the status subresource, and a proxy may send one too.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any
 

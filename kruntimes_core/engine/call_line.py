@@ -1,21 +1,16 @@
 """A line of API calls in which the namespaces alternate, so that none waits for the backlog of another."""
 
-from __future__ import annotations
-
 from collections import OrderedDict, deque
 from collections.abc import Callable
-from typing import Generic, TypeVar
-
-_Call = TypeVar("_Call")
 
 
-class CallLine(Generic[_Call]):
+class CallLine[Call]:
     """A queue of calls for each namespace. A namespace is forgotten when its queue is empty."""
 
     def __init__(self) -> None:
         self.size = 0
         """The number of calls."""
-        self._calls: OrderedDict[str, deque[_Call]] = OrderedDict()
+        self._calls: OrderedDict[str, deque[Call]] = OrderedDict()
         """The calls of each namespace, with the namespace that is next at the front."""
         self._skipped: set[str] = set()
 
@@ -24,7 +19,7 @@ class CallLine(Generic[_Call]):
         """Whether each namespace in the line has been skipped since it joined."""
         return len(self._skipped) == len(self._calls)
 
-    def append(self, namespace: str, call: _Call) -> None:
+    def append(self, namespace: str, call: Call) -> None:
         """Add a call behind the others of its namespace."""
         self._calls.setdefault(namespace, deque()).append(call)
         self.size += 1
@@ -34,14 +29,14 @@ class CallLine(Generic[_Call]):
         self.size -= len(self._calls.pop(namespace, ()))
         self._skipped.discard(namespace)
 
-    def keep(self, wanted: Callable[[_Call], bool]) -> None:
+    def keep(self, wanted: Callable[[Call], bool]) -> None:
         """Remove the calls for which `wanted` returns False."""
         kept = ((namespace, deque(filter(wanted, calls))) for namespace, calls in self._calls.items())
         self._calls = OrderedDict((namespace, calls) for namespace, calls in kept if calls)
         self._skipped &= self._calls.keys()
         self.size = sum(map(len, self._calls.values()))
 
-    def take(self, skip: frozenset[str]) -> _Call | None:
+    def take(self, skip: frozenset[str]) -> Call | None:
         """Remove and return the first call of the next namespace that is not in `skip`, or return None."""
         for namespace, calls in self._calls.items():
             if namespace in skip:

@@ -1,7 +1,5 @@
 """Time as the engine knows it: readings of the driver's two clocks, and timers on the monotonic one."""
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ Names and labels are listed in docs/reference/metrics-and-events.md; only the op
 contains a user's value. The values of the label `tenant` come from the configuration.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass

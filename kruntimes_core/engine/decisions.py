@@ -4,8 +4,6 @@ To explain a decision, the plugins are called again with its snapshot, so a plug
 its arguments may give another result. Stateful plugins are not called again: the record keeps their results.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Collection, Iterable, Mapping
 from contextlib import suppress

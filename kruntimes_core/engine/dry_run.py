@@ -1,7 +1,5 @@
 """Whether an engine's binds are real, and what follows from that for `reserve` and `unreserve`."""
 
-from __future__ import annotations
-
 from enum import Enum, auto
 
 from kruntimes_core.framework.profile import ActivePlugin, Profile, Profiles

@@ -1,7 +1,5 @@
 """The cluster events that a driver passes to the engine."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any

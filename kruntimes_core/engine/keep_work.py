@@ -1,7 +1,5 @@
 """The work that turns watched objects into kept values, by calling the `keep` of a plugin."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from copy import deepcopy
 from dataclasses import dataclass, field
@@ -74,7 +72,7 @@ def kept_value(watch: Watch, obj: Object) -> Any:
             row = value.get(watch.index) if watch.index is not None and isinstance(value, Mapping) else None
             row = str.__str__(row) if isinstance(row, str) else None
             return KeepFailure(plugin_calls.one_line(problem), row=row)
-    except (KeyboardInterrupt, InterruptedCallError):
+    except KeyboardInterrupt, InterruptedCallError:
         raise
     except BaseException as error:  # noqa: BLE001 - whatever a plugin raises is its own error
         location = plugin_calls.location_in_code(error, watch.keep)

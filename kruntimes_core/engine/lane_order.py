@@ -1,21 +1,17 @@
 """Finds the first lane by an order of the arbiter, without visiting the lanes that have not changed."""
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Callable, Collection, Sequence
 from itertools import count
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from kruntimes_core.engine.scheduling_queue import Lane
-
-T = TypeVar("T")
 
 Position = tuple[float, Any]
 """The key of a group, which counts only within one order, and a value that counts between orders too."""
 
 
-class _Ranking(Generic[T]):
+class _Ranking[T]:
     """Members by their positions. Of equal ones, that which got its position earlier is first.
 
     A position is computed again after its member was entered in `changed`, and when it reaches the top. So a
@@ -116,6 +112,6 @@ def first_of_all(orders: Sequence[LaneOrder]) -> Lane | None:
     return _least([order.first_lane(namespace) for order in orders])
 
 
-def _least(firsts: list[tuple[Position, T] | None]) -> T | None:
+def _least[T](firsts: list[tuple[Position, T] | None]) -> T | None:
     found = [first for first in firsts if first is not None]
     return min(found, key=lambda first: first[0][1])[1] if found else None

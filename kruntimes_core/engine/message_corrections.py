@@ -9,8 +9,6 @@ A correction costs one plan and at most one write. None is made while other mess
 those of slow namespaces. A simulation writes no messages, and so corrects none.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from collections.abc import Callable
 

@@ -5,8 +5,6 @@ no longer be applied. If the Run still has the guarded version, the bind may yet
 repeats or withdraws it (docs/design/scheduling.md).
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from kruntimes_core.engine.api_calls import (

@@ -1,17 +1,12 @@
 """A queue from which the items of some profiles can be left out, at no cost for each item left out."""
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from collections.abc import Iterator, Set
-from typing import Generic, TypeVar
-
-T = TypeVar("T")
 
 NO_PROFILES: frozenset[str] = frozenset()
 
 
-class ProfileQueue(Generic[T]):
+class ProfileQueue[T]:
     """A first-in, first-out queue that contains each object at most once. Profiles are given by name."""
 
     def __init__(self) -> None:

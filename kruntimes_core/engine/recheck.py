@@ -9,8 +9,6 @@ The next slice goes to the plugin that has used the least time lately, so a slow
 round.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence, Set
 from dataclasses import dataclass, field
 

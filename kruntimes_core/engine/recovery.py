@@ -5,8 +5,6 @@ nor had a response from the API server. It is then read again. Only that read fr
 that was sent.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, field
 

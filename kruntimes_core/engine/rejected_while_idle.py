@@ -5,8 +5,6 @@ neither a `retry_at` nor other Runs can explain that. This is read from the Run'
 called for it. Only a gauge shows the result, and no decision depends on it.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from kruntimes_core.engine.cache import Cache

@@ -4,8 +4,6 @@ A cached result keeps the targets that it has read, a `PodSet` keeps deleted Pod
 decision of a waiting Run keeps a whole snapshot. No limit of a cache counts those. A release calls no hook.
 """
 
-from __future__ import annotations
-
 from collections.abc import Set
 from dataclasses import dataclass, field
 

@@ -17,8 +17,6 @@ applied. Reservations are not stored: after a restart, an applied bind shows in 
 other needs no capacity.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from kruntimes_core.engine.cache import Allocation, Cache

@@ -1,7 +1,5 @@
 """The event handlers of Runs: they apply observations, ignore outdated ones, and update allocations."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 

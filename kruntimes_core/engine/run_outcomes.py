@@ -4,8 +4,6 @@ The versions that a watch brings and those of a list are read alike. Being cance
 about a Pod, and neither does a Run that was confined to a few Pods.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from dataclasses import dataclass, field

@@ -1,11 +1,8 @@
 """What a worker needs to call plugins: a runner for each profile, and helpers that report failures."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import replace
-from typing import TypeVar
 
 from kruntimes_core.framework.profile import (
     ActivePlugin,
@@ -17,8 +14,6 @@ from kruntimes_core.framework.profile import (
     wrap_hooks,
 )
 from kruntimes_core.framework.runtime import Explainer, PluginFailure, Runner, plugin_calls
-
-T = TypeVar("T")
 
 
 class Runners:
@@ -90,7 +85,7 @@ def as_plugin_error(plugin: ActivePlugin, hook: str, pod: str = "") -> Iterator[
         raise plugin_calls.plugin_error(plugin, hook, error, pod) from None
 
 
-def or_failure(call: Callable[[], T]) -> T | PluginFailure:
+def or_failure[T](call: Callable[[], T]) -> T | PluginFailure:
     """Return the result of `call()`, or a `PluginFailure` if it raises `PluginError`."""
     try:
         return call()

@@ -1,7 +1,5 @@
 """The Runs in the cluster, and the stage that each has reached on its way to a Pod."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace

@@ -17,8 +17,6 @@ take the same three steps, but the patch ends them as Failed.
 A Run is never taken from a living Pod. For such a Run, this module only tells how long it has been Scheduled.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta

@@ -4,8 +4,6 @@ Only `Watches` changes them. They are a separate object because the cache and th
 and the queue must exist before `Watches`, which wakes its Runs.
 """
 
-from __future__ import annotations
-
 from kruntimes_core.engine.current_profiles import CurrentProfiles
 from kruntimes_core.model.kept_values import NOTHING_WATCHED, Watched
 

@@ -11,8 +11,6 @@ Workspaces do not use this mechanism. Their typed argument `workspace` is part o
 permission for them blocks only the Runs that use a workspace, not a whole profile.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Set
 from dataclasses import dataclass, field, replace
 from itertools import islice

@@ -1,7 +1,5 @@
 """Functions that read an answer document, shared by the modules that write and print its sentences."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping
 from datetime import datetime

@@ -1,7 +1,5 @@
 """The candidates of a Run: the plugins' results for each Pod, and sets of Pods with equal results."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Sequence
 from dataclasses import replace

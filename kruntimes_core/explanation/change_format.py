@@ -3,8 +3,6 @@
 The docstrings of a type and of its keys are its text in docs/reference/formats.md.
 """
 
-from __future__ import annotations
-
 from typing import Literal, TypedDict
 
 

@@ -4,8 +4,6 @@
 tenants, because the key `groups` of the queue document has another meaning.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime

@@ -4,8 +4,6 @@ A table has one row for all Pods with the same result. A document for each Pod w
 times the number of Pods, so the Pods are counted first, and only one of each kind gets a document.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import lru_cache

@@ -7,8 +7,6 @@ that of those Runs, so there is no estimate.
 `tests/explanation/test_expected_start_accuracy.py` measures how accurate the rule is.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from kruntimes_core.engine.clock import SECOND

@@ -1,7 +1,5 @@
 """The words for a count of missing Pods, which follow the name of the Runtime."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Keeps the argument `node` right in a changed snapshot, as `engine/cache/nodes.py` does in the engine."""
 
-from __future__ import annotations
-
 from kruntimes_core.engine.cache import Allocation, with_node_load
 from kruntimes_core.model.pod import RuntimePod, node_load
 from kruntimes_core.model.snapshot import Pods

@@ -1,7 +1,5 @@
 """Turns the `Obstacles` of a waiting Run into sentences."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence, Sized
 
 from kruntimes_core.explanation.answer_format import AnswerDocument

@@ -5,8 +5,6 @@ almost every Run. This module looks for the signs that the real wait is long: Ru
 that keep passing, and a long queue whose pace is unknown. docs/reference/explanations.md lists these cases.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta

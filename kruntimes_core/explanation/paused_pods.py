@@ -1,7 +1,5 @@
 """Reports the Pods that rest or are paused because they fail their Runs, and says how to replace one."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterable
 from operator import attrgetter

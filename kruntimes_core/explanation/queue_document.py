@@ -4,12 +4,10 @@ In this module, a group is an entry of the document's key `groups`: Pending Runs
 wait for the same cause. It is not a tenant.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from kruntimes_core.engine.decisions import Tier
 from kruntimes_core.engine.pending_runs import SEVERITY, ListedRun, PendingGroup, PendingState
@@ -24,7 +22,6 @@ from kruntimes_core.model.selectors import LabelSelector
 from kruntimes_core.model.times import format_time
 
 QUEUE_API_VERSION = "kruntimes.io/queue/v1"
-AnyGroup = TypeVar("AnyGroup", PendingGroup, GroupDocument)
 TIER_LABELS: Mapping[str, str] = {Tier.ERROR: "error", Tier.NEVER: "never fits", Tier.NOW: "not now"}
 """The tiers as tables and pages show them. A bare `now` would read as "is placed now"."""
 _SUMMARY_SEPARATOR = "; "
@@ -157,7 +154,7 @@ def outage_of(*, stale: Iterable[tuple[str, str]] = (), ended: Iterable[tuple[st
     return f"outage: {', and '.join(causes)}" if causes else ""
 
 
-def by_reason(groups: Iterable[AnyGroup]) -> list[list[AnyGroup]]:
+def by_reason[AnyGroup: (PendingGroup, GroupDocument)](groups: Iterable[AnyGroup]) -> list[list[AnyGroup]]:
     """Divide the groups into table rows, one for each Runtime, tier, reason and urgency.
 
     Outages come first, then the more severe tiers, then the rows with more Runs. Within a row, the oldest

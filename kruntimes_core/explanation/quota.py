@@ -4,8 +4,6 @@ The figures come from the sums and the lines that the engine has anyway, so no p
 list of Runs visits each Run.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict, deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import datetime

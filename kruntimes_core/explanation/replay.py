@@ -14,8 +14,6 @@ per equivalence class, and each plan can visit every Pod. `SPARE_PLANS` limits t
 count of missing Pods continues without holds and is an estimate. If that is too long, it is a lower bound.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field, replace
 

@@ -3,8 +3,6 @@
 It knows which seats urgent Runs keep, but not whose turn it is once Runs have ended.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from sys import maxsize

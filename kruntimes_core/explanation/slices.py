@@ -1,25 +1,20 @@
 """Computations that call plugins in short slices, so that a driver can place Runs in between."""
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Callable
-from typing import Generic, TypeVar
 
 from kruntimes_core.framework.profile import Profile
 from kruntimes_core.model.steps import Steps
 
-Document_co = TypeVar("Document_co", covariant=True)
 
-
-class Sliced(ABC, Generic[Document_co]):
+class Sliced[Document](ABC):
     """The computation of one document, which a driver advances one slice at a time."""
 
     hurried = False
     """A driver sets this when it is short of time. From then on, long replays are given up."""
-    _computation: tuple[Profile, Steps[Document_co]] | None = None
+    _computation: tuple[Profile, Steps[Document]] | None = None
 
-    def advance(self, instances: Profile, is_over: Callable[[], bool]) -> Document_co | None:
+    def advance(self, instances: Profile, is_over: Callable[[], bool]) -> Document | None:
         """Compute until `is_over` returns True.
 
         Returns the complete document, or None if it has stopped before the end. Call it on the thread that
@@ -36,9 +31,9 @@ class Sliced(ABC, Generic[Document_co]):
             while not is_over():
                 next(steps)
         except StopIteration as end:
-            document: Document_co = end.value
+            document: Document = end.value
             return document
         return None
 
     @abstractmethod
-    def _compute(self, instances: Profile) -> Steps[Document_co]: ...
+    def _compute(self, instances: Profile) -> Steps[Document]: ...

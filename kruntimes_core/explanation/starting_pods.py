@@ -3,8 +3,6 @@
 A Pod of a rollout is one of them. It replaces another Pod, but it starts idle, and so takes waiting Runs too.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from kruntimes_core.explanation.backlog import Backlog

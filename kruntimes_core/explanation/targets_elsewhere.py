@@ -1,7 +1,5 @@
 """Finds the required affinity terms of a Run whose targets are all on other Runtimes."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from operator import attrgetter
 from typing import NamedTuple

@@ -3,8 +3,6 @@
 A plugin that takes a usage may also reject a Run for the time, or for something outside the cluster.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 

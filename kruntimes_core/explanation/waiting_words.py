@@ -1,7 +1,5 @@
 """The words about waiting Runs that `queue`, `plan` and the live page have in common."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from datetime import datetime
 

@@ -1,7 +1,5 @@
 """Parses and checks the changes that a user writes after `--if`, `--without` and `--add-pod`."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 

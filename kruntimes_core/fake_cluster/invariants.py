@@ -4,8 +4,6 @@
 in those cannot hide a broken rule.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress

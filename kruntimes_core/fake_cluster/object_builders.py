@@ -3,8 +3,6 @@
 The functions check nothing, and add nothing that an API server would set. `testing/objects.py` does both.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Any
 

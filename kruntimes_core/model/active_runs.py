@@ -4,8 +4,6 @@ Few plugins read these attributes, and a Pod gets a new value at each placement.
 small record of each Run, a `Stay`, and computes both attributes when they are first read.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 from datetime import datetime, timedelta
@@ -91,7 +89,7 @@ class Stays:
 
     def __init__(self, records: tuple[Stay, ...] = ()) -> None:
         self._records = records
-        # `cached_property` is not used, because in Python 3.11 all threads would share its lock.
+        # `cached_property` is not used, because it needs a `__dict__`.
         self._runs: tuple[ActiveRun, ...] | None = None
         self._latest_ends: tuple[tuple[datetime, Request], ...] | None = None
 

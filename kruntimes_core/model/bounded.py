@@ -1,13 +1,7 @@
 """A cache with a budget in bytes: users decide how large a Run is, so counting entries is not enough."""
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from collections.abc import Callable, Hashable
-from typing import Generic, TypeVar
-
-K = TypeVar("K", bound=Hashable)
-V = TypeVar("V")
 
 KIB = 1_024
 MIB = 1_024 * KIB
@@ -16,7 +10,7 @@ LARGE = KIB
 """A selector size in bytes. Matches of a larger selector are computed each time instead of cached."""
 
 
-class BoundedCache(Generic[K, V]):
+class BoundedCache[K: Hashable, V]:
     """Caches values derived from user input. When it is over budget, it drops the older half.
 
     Several threads may use it. A race can miscount the size, but only until the next eviction.

@@ -4,8 +4,6 @@ The versions share one list, to which each change appends its key. Each version 
 long the list was when that version was made. The keys between two marks are those that changed.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 

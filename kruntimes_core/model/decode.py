@@ -1,7 +1,5 @@
 """Decodes JSON objects of the API into the values of this package. No JSON value makes it raise."""
 
-from __future__ import annotations
-
 from kruntimes_core.model.metadata import SharedMetadata
 from kruntimes_core.model.pod import PodDecoder
 from kruntimes_core.model.run import RunDecoder

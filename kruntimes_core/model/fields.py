@@ -1,7 +1,5 @@
 """Reads single fields of JSON objects whose types are unchecked, and checks names as Kubernetes does."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Any

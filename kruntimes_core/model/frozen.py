@@ -5,24 +5,14 @@ object for each saves memory, makes comparisons cheap, and lets the Runs share c
 must not change, and needs equality and hashing by value, which `types.MappingProxyType` lacks.
 """
 
-from __future__ import annotations
-
 import marshal
 import sys
 from collections.abc import Callable, Hashable, ItemsView, Iterator, Mapping, ValuesView
-from functools import lru_cache
-from typing import Generic, Self, TypeVar, overload
+from typing import Self, overload
 from weakref import WeakValueDictionary
 
 from kruntimes_core.model.bounded import KIB, MIB, BoundedCache
 from kruntimes_core.model.validation import mapping
-
-K = TypeVar("K")
-V_co = TypeVar("V_co", covariant=True)
-T = TypeVar("T")
-A = TypeVar("A")
-V = TypeVar("V")
-M = TypeVar("M")
 
 REMEMBERED_TEXTS_BYTES = 8 * MIB
 """The memory budget of one `CompileCache`, for JSON texts and their compiled values."""
@@ -31,14 +21,13 @@ LONGEST_TEXT = 4 * KIB
 # The estimated size of a cache entry: a fixed part, and a part per byte of text.
 _ENTRY_BYTES = 512
 _COMPILED_FACTOR = 4
-_LONGEST_INTERNED = 256
 
 
 class RefusedLookupError(LookupError):
     """A lookup that can never succeed. The message says what to write instead."""
 
 
-class FrozenMap(Mapping[K, V_co], Generic[K, V_co]):
+class FrozenMap[K, V](Mapping[K, V]):
     """An immutable, hashable mapping, equal to any mapping with the same items.
 
     items: any mapping, or None for an empty map; they are copied once.
@@ -46,11 +35,11 @@ class FrozenMap(Mapping[K, V_co], Generic[K, V_co]):
 
     __slots__ = ("__weakref__", "_hash", "_items")
 
-    def __init__(self, items: Mapping[K, V_co] | None = None) -> None:
-        self._items: dict[K, V_co] = dict(mapping(type(self).__name__, items).items())
+    def __init__(self, items: Mapping[K, V] | None = None) -> None:
+        self._items: dict[K, V] = dict(mapping(type(self).__name__, items).items())
         self._hash: int | None = None
 
-    def __getitem__(self, key: K) -> V_co:
+    def __getitem__(self, key: K) -> V:
         return self._items[key]
 
     def __iter__(self) -> Iterator[K]:
@@ -66,18 +55,18 @@ class FrozenMap(Mapping[K, V_co], Generic[K, V_co]):
     # scorers call them for each Pod.
 
     @overload
-    def get(self, key: K, /) -> V_co | None: ...
+    def get(self, key: K, /) -> V | None: ...
     @overload
-    def get(self, key: K, default: V_co | T, /) -> V_co | T: ...
+    def get[T](self, key: K, default: V | T, /) -> V | T: ...
     def get(self, key: K, default: object = None, /) -> object:
         """Return the value of `key`, or `default`."""
         return self._items.get(key, default)
 
-    def items(self) -> ItemsView[K, V_co]:
+    def items(self) -> ItemsView[K, V]:
         """Return a view of the items."""
         return self._items.items()
 
-    def values(self) -> ValuesView[V_co]:
+    def values(self) -> ValuesView[V]:
         """Return a view of the values."""
         return self._items.values()
 
@@ -96,7 +85,7 @@ class FrozenMap(Mapping[K, V_co], Generic[K, V_co]):
             self._hash = hash(frozenset(self._items.items()))
         return self._hash
 
-    def __reduce__(self) -> tuple[type[Self], tuple[dict[K, V_co]]]:
+    def __reduce__(self) -> tuple[type[Self], tuple[dict[K, V]]]:
         """Pickle only the items, because the cached hash would be wrong in another process."""
         return type(self), (self._items,)
 
@@ -106,32 +95,17 @@ class FrozenMap(Mapping[K, V_co], Generic[K, V_co]):
 
 def interned(text: str) -> str:
     """Return one shared object for a string that many objects repeat, such as a namespace or a Pod's name."""
-    return _intern(text) if type(text) is str else text
+    return sys.intern(text) if type(text) is str else text
 
 
 def interned_text(value: object) -> str:
     """Intern and return a JSON string, or return an empty string if `value` is anything else."""
     if type(value) is str:
-        return _intern(value)
+        return sys.intern(value)
     return value if isinstance(value, str) else ""
 
 
-@lru_cache(maxsize=16_384)
-def _first_seen(text: str) -> str:
-    """Return the first string equal to `text` that the cache still has."""
-    return text
-
-
-def _intern_recent(text: str) -> str:
-    """Intern a short string through a cache of limited size, and return a long one as it is."""
-    return _first_seen(text) if len(text) <= _LONGEST_INTERNED else text
-
-
-# Python 3.12 never frees what `sys.intern` was given, such as the label values of deleted Runs.
-_intern = _intern_recent if sys.version_info[:2] == (3, 12) else sys.intern
-
-
-class InternedMaps(Generic[V, M]):
+class InternedMaps[V, M]:
     """Shares one immutable map among equal contents, and keeps it only while a Run or Pod refers to it.
 
     The items are sorted by their keys, so that the order of iteration does not depend on which of several
@@ -165,7 +139,7 @@ class InternedMaps(Generic[V, M]):
             return None
 
 
-class CompileCache(Generic[A, V]):
+class CompileCache[A, V]:
     """Caches the result of compiling a JSON value, by the serialized text of that value.
 
     The text comes from marshal, version 2, which is deterministic, tells `1`, `1.0` and `true` apart, and is

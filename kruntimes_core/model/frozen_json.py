@@ -3,8 +3,6 @@
 They are real dicts and lists, so that code which was written for the result of `json.loads` works on them.
 """
 
-from __future__ import annotations
-
 from typing import Any, NoReturn, Self
 
 from kruntimes_core.model.frozen import interned

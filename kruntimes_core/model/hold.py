@@ -5,8 +5,6 @@ which the holder will fit. Another Run may still use the Pod if it is expected t
 beside the holder at that time. So may a Run that is tied to the Pod, even if it delays the holder.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, fields
 from datetime import datetime, timedelta

@@ -1,7 +1,5 @@
 """Stores kept values, which are what plugins keep of the objects that they watch. All are immutable."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Container, Mapping
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """Finds the lines of fields in a YAML or JSON text, for error messages."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from contextlib import suppress
 

@@ -1,7 +1,5 @@
 """Provides the parts of messages to users: `InputError`, quoting, plurals and hints."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Collection, Iterable, Mapping, Sequence
 

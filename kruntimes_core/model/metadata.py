@@ -1,7 +1,5 @@
 """Compares the resourceVersions of API objects, and decodes their labels and annotations."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from functools import lru_cache

@@ -1,7 +1,5 @@
 """Defines a need: all that decides whether a waiting Run could use a Pod, without asking a plugin."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import timedelta
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """The Node of a Runtime Pod, as `filter` and `score` see it."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from kruntimes_core.model.targets import Targets

@@ -1,25 +1,19 @@
 """The mapping from which snapshots are built. A change gives a new map, and leaves the old one as it was.
 
-No library is suitable: `immutables` needs a C compiler since Python 3.14, and in `rpds-py` the exception that
+No library is suitable: `immutables` needs a C compiler, and in `rpds-py` the exception that
 interrupts a slow plugin can become a panic.
 """
-
-from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 from itertools import chain
 from math import isqrt
-from typing import Any, TypeVar, overload
-
-K = TypeVar("K")
-V = TypeVar("V")
-D = TypeVar("D")
+from typing import Any, overload
 
 _SMALL = 64
 """Up to this size, one dict is copied as quickly as a list of parts and one of them."""
 
 
-class PersistentMap(Mapping[K, V]):
+class PersistentMap[K, V](Mapping[K, V]):
     """An immutable mapping whose changed copies share most of their memory.
 
     Its n items are spread by their hashes over about √n dicts, the parts. A change copies one part and the
@@ -83,7 +77,7 @@ class PersistentMap(Mapping[K, V]):
     @overload
     def get(self, key: K, /) -> V | None: ...
     @overload
-    def get(self, key: K, default: V | D, /) -> V | D: ...
+    def get[D](self, key: K, default: V | D, /) -> V | D: ...
     def get(self, key: K, default: object = None, /) -> object:
         """Return the value of `key`, or `default`."""
         parts = self._parts

@@ -5,8 +5,6 @@ bounded, and so is an exponent before it is computed. Python's `Decimal` would a
 Kubernetes refuses (`1_000`, `NaN`, digits of other scripts), and it rounds.
 """
 
-from __future__ import annotations
-
 import re
 from decimal import Decimal
 from fractions import Fraction

@@ -5,19 +5,14 @@ that name, and then waits. A loop over its request looks the name up in a Pod, w
 such a name has a type of its own once it is the key of a mapping, and only a name from elsewhere is refused.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import lru_cache
-from typing import Any, TypeVar, overload
+from typing import Any, overload
 
 from kruntimes_core.model.fields import is_qualified_name
 from kruntimes_core.model.frozen import FrozenMap, RefusedLookupError
 from kruntimes_core.model.messages import quoted
 from kruntimes_core.model.metadata import CAPACITY_PREFIX
-
-T = TypeVar("T")
-V_co = TypeVar("V_co", covariant=True)
 
 
 def can_be_advertised(resource: str) -> bool:
@@ -55,12 +50,12 @@ def _check_name(name: object) -> None:
         )
 
 
-class ResourceMap(FrozenMap[str, V_co]):
+class ResourceMap[V](FrozenMap[str, V]):
     """Amounts by resource. Its keys must be `marked`, as those of any sum of requests are."""
 
     __slots__ = ()
 
-    def __getitem__(self, key: str) -> V_co:
+    def __getitem__(self, key: str) -> V:
         if key not in self._items and type(key) is not ImpossibleName:
             _check_name(key)
         return self._items[key]
@@ -73,9 +68,9 @@ class ResourceMap(FrozenMap[str, V_co]):
         return False
 
     @overload
-    def get(self, key: str, /) -> V_co | None: ...
+    def get(self, key: str, /) -> V | None: ...
     @overload
-    def get(self, key: str, default: V_co | T, /) -> V_co | T: ...
+    def get[T](self, key: str, default: V | T, /) -> V | T: ...
     def get(self, key: str, default: object = None, /) -> object:
         """Return the amount, or `default`. Raises `LookupError` for a name that no Pod can advertise."""
         if key in self._items:

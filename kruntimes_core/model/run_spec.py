@@ -4,8 +4,6 @@ A spec has the Run's source and environment, which may be secret, and may be lar
 string of JSON, which takes little memory, has a known size, and can be compared quickly.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from typing import Any
@@ -17,7 +15,7 @@ def packed_spec(spec: Mapping[str, object]) -> bytes | None:
     """Return a spec in its stored form, or None if it is not JSON. Equal specs give equal results."""
     try:
         encoded = json.dumps(dict(spec), sort_keys=True, ensure_ascii=False, separators=(",", ":"))
-    except (TypeError, ValueError, RecursionError):
+    except TypeError, ValueError, RecursionError:
         return None
     return encoded.encode(errors="surrogatepass")
 

@@ -1,12 +1,10 @@
 """The snapshot from which one cycle decides. It is immutable, and copies no objects."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from inspect import Signature, signature
-from typing import TypeVar, overload
+from typing import overload
 
 from kruntimes_core.model.change_log import ChangeMark
 from kruntimes_core.model.kept_values import NOTHING_WATCHED, Watched
@@ -16,8 +14,6 @@ from kruntimes_core.model.targets import Targets
 from kruntimes_core.model.usage import NO_USAGE, Usage
 from kruntimes_core.model.validation import check_instance, check_text, check_time, mapping
 from kruntimes_core.model.workspace import Workspace, WorkspacePhase
-
-D = TypeVar("D")
 
 
 class Pods(Mapping[str, RuntimePod]):
@@ -67,7 +63,7 @@ class Pods(Mapping[str, RuntimePod]):
     def get(self, name: str, default: None = None, /) -> RuntimePod | None: ...
 
     @overload
-    def get(self, name: str, default: D, /) -> RuntimePod | D: ...
+    def get[D](self, name: str, default: D, /) -> RuntimePod | D: ...
 
     def get(self, name: str, default: object = None, /) -> object:
         """Return the Pod of that name, or `default`."""

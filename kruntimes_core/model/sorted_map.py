@@ -1,18 +1,14 @@
 """An immutable mapping in the order of its keys, which hooks can loop over almost as fast as over a dict."""
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Iterator, Mapping
 from itertools import chain
-from typing import Any, TypeVar
-
-V = TypeVar("V")
+from typing import Any
 
 _LARGEST_PART = 128
 
 
-class SortedMap(Mapping[str, V]):
+class SortedMap[V](Mapping[str, V]):
     """An immutable mapping that is sorted by its keys. A changed copy shares most of its memory.
 
     The items lie in parts, which are small dicts for consecutive ranges of keys. A change copies one part and
@@ -76,7 +72,7 @@ class SortedMap(Mapping[str, V]):
         return f"SortedMap({dict(self.each_item())!r})"
 
 
-def _replaced(part: dict[str, V], key: str, value: V | None) -> dict[str, V]:
+def _replaced[V](part: dict[str, V], key: str, value: V | None) -> dict[str, V]:
     """Return a sorted copy of a part in which `key` has this value, or is absent if the value is None."""
     changed = part.copy()
     if value is None:

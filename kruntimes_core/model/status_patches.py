@@ -5,8 +5,6 @@ as they are, fields of other owners included; a field that a patch omits is left
 patch carries the resourceVersion that it was decided from: the API server refuses it in a conflict.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from datetime import datetime

@@ -1,16 +1,12 @@
 """Splits long computations into short steps, so that the scheduler can place Runs in between."""
 
-from __future__ import annotations
-
 from collections.abc import Generator
-from typing import TypeVar
 
-T = TypeVar("T")
-Steps = Generator[None, None, T]
+type Steps[T] = Generator[None, None, T]
 """Computes a value, and yields wherever its driver may interrupt it."""
 
 
-def finished(steps: Steps[T]) -> T:
+def finished[T](steps: Steps[T]) -> T:
     """Run all steps at once, and return their result."""
     try:
         while True:

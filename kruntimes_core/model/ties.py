@@ -1,7 +1,5 @@
 """Defines when a waiting Run is tied to a Pod, as a call is to the Pod of its sandbox."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from kruntimes_core.model.run import Run

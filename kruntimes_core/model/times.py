@@ -1,10 +1,8 @@
 """Reads and writes times and durations in the formats of the Kubernetes API.
 
 Python's own parser of ISO 8601 accepts much that Kubernetes never writes (week dates, missing
-separators, no zone, and since Python 3.14 the hour 24), so the spelling is checked before it is called.
+separators, no zone, and the hour 24), so the spelling is checked before it is called.
 """
-
-from __future__ import annotations
 
 import re
 from datetime import UTC, datetime, timedelta
@@ -64,7 +62,7 @@ def parse_time(value: object) -> datetime | None:
     try:
         moment = datetime.fromisoformat(f"{date}T{clock}{(fraction or '')[:7]}{'+00:00' if zulu else offset}")
         return moment if zulu else moment.astimezone(UTC)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return None
 
 

@@ -3,19 +3,14 @@
 A value of the wrong type would not raise later: it would match nothing and silently change decisions.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from datetime import datetime
 from enum import StrEnum
 from fractions import Fraction
 from operator import index
-from typing import Any, NoReturn, TypeVar
+from typing import Any, NoReturn
 
 from kruntimes_core.model.messages import quoted
-
-E = TypeVar("E", bound=StrEnum)
-T = TypeVar("T")
 
 MAX_WEIGHT = 100
 """The largest weight of a preferred term."""
@@ -119,7 +114,7 @@ def mapping(what: str, value: object) -> Mapping[Any, Any]:
     return value
 
 
-def member(what: str, value: object, kind: type[E]) -> E:
+def member[E: StrEnum](what: str, value: object, kind: type[E]) -> E:
     """Return the enum member that is given as itself or as its string. Raises `ValueError` or `TypeError`."""
     if isinstance(value, kind):
         return value
@@ -131,7 +126,7 @@ def member(what: str, value: object, kind: type[E]) -> E:
         raise ValueError(f"{what} is {quoted(value)}: give one of {known}") from None
 
 
-def members_of(what: str, values: object, kind: type[T]) -> Iterable[T]:
+def members_of[T](what: str, values: object, kind: type[T]) -> Iterable[T]:
     """Return the values if all are instances of `kind`. Raises `TypeError`, also for a string or mapping."""
     if isinstance(values, str | bytes | Mapping) or not isinstance(values, Iterable):
         refuse(what, values, f"a list or a set of {kind.__name__}")

@@ -1,7 +1,5 @@
 """Defines a watch, which says what objects of the cluster a plugin reads, and what it keeps of each."""
 
-from __future__ import annotations
-
 import marshal
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping

@@ -1,7 +1,5 @@
 """Defines and decodes PersistentWorkspaces: the values that plugins see, and their observations."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import StrEnum

@@ -5,8 +5,6 @@ is a value or a one-line error that reports the file and the line, never a trace
 value, which may be a password.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

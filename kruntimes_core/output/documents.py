@@ -1,7 +1,5 @@
 """Writes documents as JSON or YAML, and reports as HTML. The encoding is UTF-8, and keys keep their order."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable, Iterable, Mapping

@@ -4,8 +4,6 @@ This module also finds the width and the colours of the terminal, draws the prog
 stream has lost its reader.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import select
@@ -81,7 +79,7 @@ def size_in_environment(name: str) -> int | None:
     """Return the value of COLUMNS or LINES, or None unless it is a positive number, as POSIX requires."""
     try:
         size = int(os.environ[name])
-    except (KeyError, ValueError):
+    except KeyError, ValueError:
         return None
     return size if size > 0 else None
 
@@ -96,7 +94,7 @@ def _columns() -> int:
         return columns
     try:
         return os.get_terminal_size(own_output().fileno()).columns or _DEFAULT_COLUMNS
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return _DEFAULT_COLUMNS
 
 
@@ -129,7 +127,7 @@ def has_no_reader(out: IO[str]) -> bool:
     """Check, without writing, whether the other end of `out` is closed. For a file, return False."""
     try:
         descriptor = out.fileno()
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return False
     poll = select.poll()
     poll.register(descriptor, 0)

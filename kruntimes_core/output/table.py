@@ -1,7 +1,5 @@
 """Tables as kubectl prints them: columns of text, three spaces apart, no lines."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass

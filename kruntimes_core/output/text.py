@@ -3,8 +3,6 @@
 Names and messages come from the authors of objects and plugins, so they may contain any character.
 """
 
-from __future__ import annotations
-
 import unicodedata
 from bisect import bisect_right
 

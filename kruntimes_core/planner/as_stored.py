@@ -3,8 +3,6 @@
 The decoder trusts the server and takes a field of a wrong type as missing. No server has checked a file.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator
 from datetime import datetime, timedelta

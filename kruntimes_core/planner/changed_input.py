@@ -1,7 +1,5 @@
 """Applies a what-if to a whole plan, by changing its objects and profiles before any Run is decided."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import replace
 from datetime import datetime

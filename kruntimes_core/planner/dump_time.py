@@ -4,8 +4,6 @@ No object says when `kubectl get` ran. The newest heartbeat comes close, as long
 sends them. If all heartbeats have stopped, another object is newer.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass

@@ -4,13 +4,11 @@ The objects do not tell these. Without them, a plan would serve other tenants an
 scheduler does.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from math import inf
-from typing import Annotated, TypeVar
+from typing import Annotated
 
 from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, ValidationError
 from pydantic.alias_generators import to_camel
@@ -111,9 +109,6 @@ class _PodNotes(_Part):
 class _RunNotes(_Part):
     arrival: int | None = None
     level_at_arrival: _Charge = 0
-
-
-P = TypeVar("P", bound=_Part)
 
 
 @dataclass(slots=True)
@@ -238,7 +233,7 @@ def _give_hold(engine: Engine, dumped_runtime: _Runtime, dumped: _Hold) -> None:
         engine.queue.holders.give(entry, hold)
 
 
-def _validated(model: type[P], content: Mapping[str, object], location: Location) -> P:
+def _validated[P: _Part](model: type[P], content: Mapping[str, object], location: Location) -> P:
     """Parse a part of a dump. Raise `InputError` with the file and line of the first bad value."""
     try:
         return model.model_validate(content)

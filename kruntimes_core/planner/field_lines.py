@@ -4,8 +4,6 @@ Keeping a line for every field of a dump would cost more than reading it. So a l
 path, and one more pass over the text finds the lines of all locations that errors report.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from functools import cache

@@ -1,7 +1,5 @@
 """Puts the scheduler's last word on Runs into the documents that a plan gives to `why` and `queue`."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator
 from datetime import datetime

@@ -8,8 +8,6 @@ An Event stays after its cause has ended, and nothing marks it as ended. So the 
 first, and an Event is the last word only on a Run that still has no message.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta

@@ -1,7 +1,5 @@
 """Reads the Events in which the scheduler has said why Runs stay Pending."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from datetime import datetime
 

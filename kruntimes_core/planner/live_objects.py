@@ -1,10 +1,8 @@
 """Reads the input of a plan from a live cluster, with the same lists that the scheduler uses."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable
-from typing import Any, TypeVar
+from typing import Any
 
 from kruntimes_core.cluster.client.errors import ApiFailure, FailureKind
 from kruntimes_core.cluster.client.requests import server_time
@@ -27,8 +25,6 @@ from kruntimes_core.planner.dump_time import DumpTime
 from kruntimes_core.planner.manifest_reader import Reading, Unreadable
 from kruntimes_core.planner.planner import PlanInput
 from kruntimes_core.planner.watched_input import WatchedInput, declared_watches
-
-T = TypeVar("T")
 
 
 async def read_live(transport: Transport, namespace: str | None, clock: Clock) -> Reading:
@@ -110,7 +106,7 @@ async def read_watched(transport: Transport, sources: Iterable[Source], clock: C
     return WatchedInput(listed=tuple(results))
 
 
-async def list_runs(
+async def list_runs[T](
     transport: Transport, namespace: str | None, clock: Clock, decode: Callable[[Object], T]
 ) -> list[T]:
     """List the Runs of a namespace (None: of all), converted by `decode`. Raises `ApiFailure`."""

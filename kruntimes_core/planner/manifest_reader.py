@@ -4,13 +4,11 @@ Each object is completed and checked as an API server would do it, and then deco
 object may be given twice if both copies agree. Objects that the scheduler does not read are counted.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import datetime
-from typing import TypeVar, cast
+from typing import cast
 
 from kruntimes_core.engine.dump_format import (
     ALL_NAMESPACES,
@@ -121,8 +119,6 @@ def _contradiction(problem: str, known: Known, new: Known) -> InputError:
 
 
 _NOT_A_RUNTIME_POD = f"{POD} without the label {RUNTIME_LABEL}"
-
-T = TypeVar("T", bound=Observation)
 
 
 @dataclass(frozen=True, slots=True)
@@ -295,7 +291,7 @@ class Reader:
         if isinstance(unlisted, list):
             self._unlisted.update(map(text, unlisted))
 
-    def _observations(self, kind: type[T]) -> tuple[T, ...]:
+    def _observations[T: Observation](self, kind: type[T]) -> tuple[T, ...]:
         return tuple(known.observation for known in self._known if isinstance(known.observation, kind))
 
     def _add(self, manifest: Manifest) -> None:

@@ -3,8 +3,6 @@
 Hand-written files leave out namespaces and UIDs: both are filled in here.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import Any, cast

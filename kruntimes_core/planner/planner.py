@@ -4,12 +4,9 @@ Every write is applied at once, and the time stays the same: no Run ends, and no
 is what the scheduler would decide at one moment, wakeups included, until nothing changes any more.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
-from typing import TypeVar
 
 from kruntimes_core.engine import events
 from kruntimes_core.engine.api_calls import Applied, Write
@@ -65,8 +62,7 @@ from kruntimes_core.planner.watch_feed import RUNS, WatchFeed
 from kruntimes_core.planner.watched_input import WatchedInput
 from kruntimes_core.plugin_execution.gc_pause import no_garbage_collection
 
-_Document = TypeVar("_Document")
-_Explain = Callable[[Decision, Callable[[Profile], Explainer]], _Document]
+type _Explain[Document] = Callable[[Decision, Callable[[Profile], Explainer]], Document]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -330,7 +326,7 @@ class Planner:
                 runtimes.add((run.namespace, run.runtime))
         return runtimes
 
-    def _compute(self, answer: Sliced[_Document], profile: Profile) -> _Document:
+    def _compute[Document](self, answer: Sliced[Document], profile: Profile) -> Document:
         document = None
         # Replays leave no reference cycles, and each full collection would visit the whole plan.
         with no_garbage_collection():
@@ -338,7 +334,9 @@ class Planner:
                 document = self._current.call(profile.plugins, lambda: answer.advance(profile, lambda: True))
         return document
 
-    def _explained(self, decision: Decision, explain: _Explain[_Document], runners: Runners) -> _Document:
+    def _explained[Document](
+        self, decision: Decision, explain: _Explain[Document], runners: Runners
+    ) -> Document:
         plugins = decision.profile.plugins if decision.profile is not None else ()
         return self._current.call(plugins, lambda: explain(decision, runners.explainer))
 

@@ -1,7 +1,5 @@
 """Where manifests come from: files, folders and standard input, given as for kubectl's `-f`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from pathlib import Path

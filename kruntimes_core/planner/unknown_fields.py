@@ -4,8 +4,6 @@ Such a field, like `resources.limits`, is usually taken from a Pod's spec. The d
 would place the Run without what its author asked for.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterator
 from functools import cache

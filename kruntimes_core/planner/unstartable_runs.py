@@ -4,10 +4,6 @@ The scheduler gives such a Run a Pod, so the planner does too. But the platform 
 report that it waits for ever.
 """
 
-from __future__ import annotations
-
-from typing import TypeVar
-
 from kruntimes_core.engine.decision_format import DecisionDocument
 from kruntimes_core.engine.decisions import Tier
 from kruntimes_core.explanation import AnswerDocument
@@ -15,7 +11,6 @@ from kruntimes_core.explanation.summary import summary
 from kruntimes_core.model.run import Phase
 from kruntimes_core.planner.planner import PlanInput
 
-_Decision = TypeVar("_Decision", bound=DecisionDocument)
 _REASON = "PlatformCannotRead"
 
 
@@ -29,7 +24,7 @@ class UnstartableRuns:
             if observation.platform_problem and observation.phase is Phase.PENDING
         }
 
-    def decision(self, planned: _Decision) -> _Decision:
+    def decision[Decision: DecisionDocument](self, planned: Decision) -> Decision:
         """Return the decision, or a waiting one if it places one of these Runs."""
         problem = self._problems.get((planned["namespace"], planned["run"]))
         if problem is None or planned["outcome"] != "Scheduled":

@@ -3,8 +3,6 @@
 A subclass plays the cluster: it responds to the engine's requests, and delivers what changed.
 """
 
-from __future__ import annotations
-
 import heapq
 from abc import ABC, abstractmethod
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Tells the watches of plugins about objects that change in a cluster in virtual time."""
 
-from __future__ import annotations
-
 from kruntimes_core.engine.events import ObjectChanged
 from kruntimes_core.model.fields import Object
 from kruntimes_core.model.watch import PackedObject, object_key, selects, source_of

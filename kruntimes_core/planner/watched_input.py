@@ -3,8 +3,6 @@
 The plugins are loaded after the input is read. So the files are read a second time, if a plugin has a watch.
 """
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence

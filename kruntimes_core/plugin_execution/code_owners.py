@@ -1,7 +1,5 @@
 """Finds the plugin that a function belongs to, by comparing its module with the installed entry points."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterable
 from types import FrameType

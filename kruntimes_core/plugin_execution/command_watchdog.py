@@ -5,21 +5,17 @@ finds the same call for the whole time limit, it interrupts the thread and raise
 plugin.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterator
 from itertools import islice
 from queue import Empty, SimpleQueue
-from typing import NamedTuple, NoReturn, TypeVar
+from typing import NamedTuple, NoReturn
 
 from kruntimes_core.framework.plugin_registry import HangingPluginError
 from kruntimes_core.framework.profile import CurrentCall, LoadingStep
 from kruntimes_core.plugin_execution.culprit import overdue
 from kruntimes_core.plugin_execution.slow_calls import HURRY_SHARE, LATE_SHARE
 from kruntimes_core.plugin_execution.thread import LIMIT_SECONDS, LOAD_LIMIT_SECONDS, PluginThread
-
-T = TypeVar("T")
 
 _CHECKS_PER_LIMIT = 20
 """How often the watchdog checks a call within its limit. It counts checks rather than seconds, so time that
@@ -45,7 +41,7 @@ class TimeLimits(NamedTuple):
     """The text that ends the error message if an import or a constructor takes too long."""
 
 
-def call_on(thread: PluginThread, action: Callable[[], T], current: CurrentCall, limits: TimeLimits) -> T:
+def call_on[T](thread: PluginThread, action: Callable[[], T], current: CurrentCall, limits: TimeLimits) -> T:
     """Run an action on a thread, and return its result or raise its exception.
 
     If a call hangs, raise `HangingPluginError`, which reports the plugin.
@@ -141,14 +137,14 @@ class AttendedCalls:
         self._limits = TimeLimits(limit_seconds, load_seconds, slow_load)
         self._thread = PluginThread(name="kruntimes-plan")
 
-    def call(self, action: Callable[[], T]) -> T:
+    def call[T](self, action: Callable[[], T]) -> T:
         """Run an action that imports, builds or calls plugins, and return its result.
 
         Raises what the action raises, or an `InputError` that reports the plugin whose call takes too long.
         """
         return call_on(self._thread, action, self._current, self._limits)
 
-    def values(self, values: Iterator[T]) -> Iterator[T]:
+    def values[T](self, values: Iterator[T]) -> Iterator[T]:
         """Iterate over `values`, computing each on the plugin thread. Errors are raised as in `call`."""
         # Each batch has one value, and an empty batch marks the end.
         while batch := self.call(lambda: tuple(islice(values, 1))):

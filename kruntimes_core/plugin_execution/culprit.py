@@ -1,7 +1,5 @@
 """Finds the plugin and the hook whose call hangs or has failed, from the stack of its thread."""
 
-from __future__ import annotations
-
 import inspect
 import traceback
 from collections.abc import Callable, Iterable, Iterator, Sequence

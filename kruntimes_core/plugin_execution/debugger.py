@@ -4,8 +4,6 @@ A plugin normally runs with a time limit, and its output is captured. At a break
 pdb gets the terminal until the user continues. Quitting pdb with `q` ends the command.
 """
 
-from __future__ import annotations
-
 import atexit
 import inspect
 import logging
@@ -133,7 +131,7 @@ def _takes_frame(hook_name: str) -> bool:
     """Return whether the function with this dotted name can be told where to stop, as ipdb's can."""
     try:
         return "frame" in inspect.signature(pkgutil.resolve_name(hook_name)).parameters
-    except (ImportError, AttributeError, TypeError, ValueError):
+    except ImportError, AttributeError, TypeError, ValueError:
         # Python's own hook reports a name that it cannot use.
         return False
 

@@ -1,7 +1,5 @@
 """Measures how long the hooks of plugins take. Like kube-scheduler, it times only a sample of the calls."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from functools import wraps
 from time import perf_counter

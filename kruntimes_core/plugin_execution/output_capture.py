@@ -6,8 +6,6 @@ All plugins share `logging` and the standard streams. A plugin that replaces `sy
 handlers also redirects the lines of other plugins, but not those of the scheduler.
 """
 
-from __future__ import annotations
-
 import io
 import logging
 import os

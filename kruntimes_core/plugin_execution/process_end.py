@@ -7,8 +7,6 @@ No Python thread can end a `__del__` that hangs, or C code that keeps the interp
 `faulthandler` prints the file and the line, and exits with code 1.
 """
 
-from __future__ import annotations
-
 import faulthandler
 import os
 import sys

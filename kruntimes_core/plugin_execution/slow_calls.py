@@ -1,7 +1,5 @@
 """Records the slow calls of plugins, for the log, the readiness probe and the metrics."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 

@@ -4,21 +4,17 @@ A thread that hangs can be interrupted while it runs Python code, and is left be
 (A call that holds the interpreter lock stops the whole process until it returns: no thread can help there.)
 """
 
-from __future__ import annotations
-
 import ctypes
 import sys
 import traceback
 from collections.abc import Callable
-from contextlib import suppress
 from queue import SimpleQueue
-from threading import Thread, current_thread, get_ident
+from threading import Thread, current_thread
 from types import FrameType
 
 from kruntimes_core.framework.plugin_registry.greenlets import GREENLETS, threads_are_greenlets
 from kruntimes_core.framework.profile import InterruptedCallError
 from kruntimes_core.model.messages import InputError
-from kruntimes_core.plugin_execution.gc_pause import current_frames
 
 LIMIT_SECONDS = 5.0
 """For how long a call may run. A plan on thousands of Pods takes milliseconds; this ends what hangs."""
@@ -74,19 +70,15 @@ class PluginThread:
 
     def interrupt(self) -> None:
         """Raise `InterruptedCallError` in the job, as soon as it runs Python code."""
-        threads = [] if self._thread.ident is None else [self._thread.ident]
-        if sys.version_info < (3, 12):
-            # Python 3.11 has one flag for the pending exceptions of all threads. While a blocked job leaves
-            # it set, every call under a debugger or profiler spins for ever. Catching an exception here
-            # clears the flag, and the job sets it again when it wakes.
-            threads.append(get_ident())
-        with suppress(InterruptedCallError):
-            _raise_in(threads)
+        if self._thread.ident is not None:
+            ctypes.pythonapi.PyThreadState_SetAsyncExc(
+                ctypes.c_ulong(self._thread.ident), ctypes.py_object(InterruptedCallError)
+            )
 
     @property
     def frame(self) -> FrameType | None:
         """The innermost frame of the job under way."""
-        return current_frames().get(self._thread.ident or 0)
+        return sys._current_frames().get(self._thread.ident or 0)
 
     @property
     def seconds_without_cpu(self) -> float:
@@ -94,7 +86,7 @@ class PluginThread:
         try:
             with open(f"/proc/self/task/{self._thread.native_id}/schedstat", "rb") as schedstat:
                 return int(schedstat.read().split()[1]) / 1e9
-        except (OSError, ValueError, IndexError):
+        except OSError, ValueError, IndexError:
             return 0.0
 
     @property
@@ -125,13 +117,3 @@ class PluginThread:
             self._thread.debugged = False
             job()
             del job
-
-
-def _raise_in(thread_ids: list[int]) -> None:
-    """Make each of these threads raise `InterruptedCallError`."""
-    # One loop handles all threads, because a call of a Python function between two of them could already
-    # spin.
-    for thread_id in thread_ids:
-        ctypes.pythonapi.PyThreadState_SetAsyncExc(
-            ctypes.c_ulong(thread_id), ctypes.py_object(InterruptedCallError)
-        )

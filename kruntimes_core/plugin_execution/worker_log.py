@@ -1,7 +1,5 @@
 """What the plugin worker needs of the scheduler's log."""
 
-from __future__ import annotations
-
 from typing import Protocol
 
 

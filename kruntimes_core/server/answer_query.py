@@ -1,7 +1,5 @@
 """The options of a question about a Run, as the page `/answer` takes them."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, NamedTuple
 

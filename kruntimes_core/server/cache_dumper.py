@@ -1,7 +1,5 @@
 """Hands out the dump of a scheduler's state: as a debug page, and as a file at SIGUSR2."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal
@@ -27,7 +25,7 @@ It takes a few milliseconds to render, while the loop waits for the interpreter 
 
 async def dump_chunks(
     scheduler: Scheduler, clock: Clock, configuration: Configuration, registry: PluginRegistry
-) -> AsyncGenerator[str, None]:
+) -> AsyncGenerator[str]:
     """Take a snapshot of the scheduler's state, and yield it as JSON.
 
     A thread renders each chunk on demand.
@@ -62,7 +60,7 @@ class DumpFiles:
     """Writes dumps to new files that only their owner may read, one at a time. The log says where."""
 
     def __init__(
-        self, chunks: Callable[[], AsyncGenerator[str, None]], environment: Mapping[str, str], log: Log
+        self, chunks: Callable[[], AsyncGenerator[str]], environment: Mapping[str, str], log: Log
     ) -> None:
         """Use the folder that TMPDIR specifies in `environment`, or else /tmp."""
         self._chunks = chunks

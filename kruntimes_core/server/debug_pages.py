@@ -3,8 +3,6 @@
 These pages show the names of Runs and namespaces.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import re

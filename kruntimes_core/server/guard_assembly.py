@@ -1,7 +1,5 @@
 """Assembles the guard's process from its options, and runs it until a signal stops it."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

@@ -1,16 +1,11 @@
 """Names of Kubernetes objects as users write them, with or without the `KIND/` that kubectl prints."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
-from typing import TypeVar
 
 import click
 
 from kruntimes_core.model.messages import InputError
-
-T = TypeVar("T")
 
 
 class Kind(click.ParamType[str]):
@@ -48,7 +43,7 @@ class Kind(click.ParamType[str]):
             self.fail(f"{value!r} does not name a {self.title}: write {forms}", param, ctx)
         return name
 
-    def find(self, text: str, look_up: Callable[[str], T]) -> T:
+    def find[T](self, text: str, look_up: Callable[[str], T]) -> T:
         """Return what `look_up` finds for `NAME` or `NAMESPACE/NAME`, after an optional `KIND/`.
 
         A namespace can be called like a kind, so `runs/x` first means the object x in the namespace runs.

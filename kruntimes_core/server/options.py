@@ -3,8 +3,6 @@
 They have a module of their own, so that `--help` need not import the code that assembles these processes.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 

@@ -1,21 +1,17 @@
 """What a long-running process sets up: its event loop, the signals that stop it, its limit of open files."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import resource
 import signal
 from collections.abc import Callable, Coroutine
 from contextlib import suppress
-from typing import Any, TypeVar
+from typing import Any
 
 from kruntimes_core.model.messages import InputError
 
-T = TypeVar("T")
 
-
-def run_loop(main: Coroutine[Any, Any, T]) -> T:
+def run_loop[T](main: Coroutine[Any, Any, T]) -> T:
     """Run `main` on a standard asyncio loop, even if a plugin installed another loop policy."""
     with asyncio.Runner(loop_factory=asyncio.SelectorEventLoop) as runner:
         return runner.run(main)

@@ -5,8 +5,6 @@ succeeds, the event loop switches to the new profiles. Otherwise it logs the cau
 reload does not replace code that is already imported, and the log says so.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

@@ -1,7 +1,5 @@
 """Keeps a scheduler outside a Pod from placing the Runs that a leader already places."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 

@@ -1,7 +1,5 @@
 """The steps with which both the scheduler and the guard start, and how they report a defect."""
 
-from __future__ import annotations
-
 import os
 from typing import TextIO
 
@@ -23,7 +21,7 @@ def log_writer(errors: TextIO) -> BackgroundWriter | TextIO:
     """
     try:
         return BackgroundWriter(os.dup(errors.fileno()))
-    except (OSError, ValueError):  # no descriptor: a stream in memory
+    except OSError, ValueError:  # no descriptor: a stream in memory
         return errors
 
 

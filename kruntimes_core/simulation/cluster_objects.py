@@ -1,7 +1,5 @@
 """Provides the Pods of a simulation, by reading them from a dump or by creating identical ones."""
 
-from __future__ import annotations
-
 import sys
 from collections import defaultdict
 from collections.abc import Callable, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Reads the two files of a comparison, which are both configurations or both results of simulations."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Annotated, cast
 

@@ -4,8 +4,6 @@ Each side has one simulation for each seed. A figure is the mean over the seeds,
 of its change comes from the differences between the simulations that share a seed.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass

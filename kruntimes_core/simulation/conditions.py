@@ -1,7 +1,5 @@
 """Conditions on a figure or on its change, such as `waitSeconds.p99<=2` and `waitSeconds.p99>+10%`."""
 
-from __future__ import annotations
-
 import operator
 import re
 from collections.abc import Collection, Iterable

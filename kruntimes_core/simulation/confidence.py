@@ -1,7 +1,5 @@
 """The confidence interval of a mean, by Student's t."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import cache
 from math import cos, pi, sin, sqrt, tan

@@ -4,8 +4,6 @@ Over a whole simulation a tenant's slot time is that of its Runs, whatever the p
 count in which Runs of two or more tenants waited for one Runtime.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Sequence
 from heapq import merge

@@ -1,7 +1,5 @@
 """The figures of a simulation's document by name, such as `waitSeconds.p99` or `byTenant[a].runs.placed`."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Computes digests of a workload, which show whether two results come from the same workload."""
 
-from __future__ import annotations
-
 from hashlib import sha256
 from struct import Struct
 

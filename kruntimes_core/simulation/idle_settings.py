@@ -3,8 +3,6 @@
 Plugins say what their arguments apply to (see `Subject`), so this module knows none of them.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from functools import cache, cached_property

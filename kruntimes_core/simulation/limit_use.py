@@ -4,8 +4,6 @@ It is computed from the placements and ends of the Runs, and not from what a plu
 also show a limit that did not hold.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Sequence

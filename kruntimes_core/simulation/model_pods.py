@@ -1,7 +1,5 @@
 """Chooses the Pods that a simulation copies."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from itertools import cycle

@@ -1,7 +1,5 @@
 """The Runs and Pods of a simulation as API objects, for the plugins that watch them."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from datetime import datetime

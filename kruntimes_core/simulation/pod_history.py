@@ -5,8 +5,6 @@ exist, and the name of the Pod on which each Run ran. Creation times alone would
 rollout or a scale-down the earlier Runs would find too few Pods, or none.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta

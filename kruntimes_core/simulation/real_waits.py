@@ -1,7 +1,5 @@
 """Checks whether the simulated waits agree with those that the same Runs had in a cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from math import sqrt
 

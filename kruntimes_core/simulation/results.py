@@ -1,11 +1,8 @@
 """The result of a simulation: the document `kruntimes.io/simulation/v1`."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from math import ceil, fsum
-from typing import TypeVar
 
 from kruntimes_core.framework.profile import Profiles
 from kruntimes_core.model.quantity import format_amount
@@ -165,16 +162,15 @@ def _mean(values: Sequence[float]) -> float:
 
 # Rows
 
-_Title = TypeVar("_Title")
-_RowKey = tuple[tuple[object, ...], _Title]
+type _RowKey[Title] = tuple[tuple[object, ...], Title]
 """The sort key and the title of a row of the result."""
 
 
-def _runs_by_row(
-    runs: Sequence[SimulatedRun], row_of: Callable[[RunTemplate], _RowKey[_Title]]
-) -> list[tuple[_Title, list[SimulatedRun]]]:
+def _runs_by_row[Title](
+    runs: Sequence[SimulatedRun], row_of: Callable[[RunTemplate], _RowKey[Title]]
+) -> list[tuple[Title, list[SimulatedRun]]]:
     """Group the Runs into rows, and return the title and the Runs of each row in sorted order."""
-    by_row: defaultdict[_RowKey[_Title], list[SimulatedRun]] = defaultdict(list)
+    by_row: defaultdict[_RowKey[Title], list[SimulatedRun]] = defaultdict(list)
     by_template: dict[int, list[SimulatedRun]] = {}
     for run in runs:
         template = run.arrival.template

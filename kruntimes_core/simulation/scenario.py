@@ -1,7 +1,5 @@
 """The scenario file as typed models. `kruntimes simulate --schema` prints them."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from fractions import Fraction

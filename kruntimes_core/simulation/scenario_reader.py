@@ -1,7 +1,5 @@
 """Reads a scenario file, and the dump and traces that it refers to."""
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,5 @@
 """Time series and the histogram of a simulation that has ended. Their size does not grow with the Runs."""
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence

@@ -5,31 +5,30 @@ The docstring of a key is its text in the reference. `kruntimes simulate` prints
 """
 
 from collections.abc import Callable
-from typing import Generic, Literal, NotRequired, TypedDict, TypeVar, final, get_args
+from typing import Literal, NotRequired, TypedDict, final, get_args
 
 SIMULATION_API_VERSION = "kruntimes.io/simulation/v1"
 
 WaitFigure = Literal["mean", "p50", "p95", "p99", "max"]
 WAIT_FIGURES: tuple[WaitFigure, ...] = get_args(WaitFigure)
-_Seconds = TypeVar("_Seconds")
 
 
-class Waits(TypedDict, Generic[_Seconds]):
+class Waits[Seconds](TypedDict):
     """A summary of how long some Runs waited."""
 
-    mean: _Seconds
+    mean: Seconds
     """The mean wait."""
-    p50: _Seconds
+    p50: Seconds
     """A percentile, by nearest rank."""
-    p95: _Seconds
+    p95: Seconds
     """A percentile, by nearest rank."""
-    p99: _Seconds
+    p99: Seconds
     """A percentile, by nearest rank."""
-    max: _Seconds
+    max: Seconds
     """The longest wait."""
 
 
-def waits_from(value: Callable[[WaitFigure], _Seconds]) -> Waits[_Seconds]:
+def waits_from[Seconds](value: Callable[[WaitFigure], Seconds]) -> Waits[Seconds]:
     """Return a summary in which each figure is what `value` returns for its key."""
     return Waits(mean=value("mean"), p50=value("p50"), p95=value("p95"), p99=value("p99"), max=value("max"))
 

@@ -4,8 +4,6 @@ Within one instant all ends, arrivals and changes of Pods come before the decisi
 sweeps or waiting messages, so the cost follows the number of events and not the time between them.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterator
 from dataclasses import dataclass, replace

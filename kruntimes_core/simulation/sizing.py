@@ -3,8 +3,6 @@
 Each Runtime is searched alone, with its own Runs. A last simulation checks them all together.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Callable, Hashable, Sequence
 from dataclasses import dataclass, replace

@@ -8,8 +8,6 @@ The capacity is taken from the trace too. The simulated Pods would not do, becau
 Pods would change must get the same latency.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right
 from collections import defaultdict
 from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence

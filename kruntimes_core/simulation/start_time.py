@@ -1,7 +1,5 @@
 """The start time of a simulation, which is what the plugins' clock shows when it begins."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta

@@ -5,8 +5,6 @@ name. So a change of one stream leaves the others as they were. Only `Random.ran
 sequence Python keeps from version to version.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta

@@ -1,7 +1,5 @@
 """A workload: the Pods of a simulation, and the Runs that arrive. All times are seconds from its start."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime

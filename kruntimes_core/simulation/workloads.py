@@ -1,7 +1,5 @@
 """The input of a simulation before anything random is drawn. It gives a workload for each seed."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta

@@ -1,7 +1,5 @@
 """The embedded API server on a thread of its own, for tests that talk HTTP to it and are not async."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import threading
@@ -12,7 +10,6 @@ from dataclasses import dataclass
 from http import HTTPStatus
 from http.client import HTTPConnection
 from pathlib import Path
-from typing import TypeVar
 
 from kruntimes_core.dev.kubeconfig import kubeconfig
 from kruntimes_core.fake_cluster.apiserver.http.embedded import EmbeddedServer
@@ -20,8 +17,6 @@ from kruntimes_core.fake_cluster.object_builders import build_namespace
 from kruntimes_core.model.encode import API_VERSION
 from kruntimes_core.model.fields import ObjectDict
 from kruntimes_core.testing.builders import NAMESPACE
-
-T = TypeVar("T")
 
 _TIMEOUT_SECONDS = 20
 _GROUP_PATHS = {
@@ -100,7 +95,7 @@ def serve_api(folder: Path) -> Iterator[ServedApi]:
 
 
 @contextmanager
-def in_thread(server: AbstractAsyncContextManager[T]) -> Iterator[T]:
+def in_thread[T](server: AbstractAsyncContextManager[T]) -> Iterator[T]:
     """Run a server's async context on a background thread for the duration of the block."""
     started: Future[tuple[T, asyncio.AbstractEventLoop]] = Future()
     ended = asyncio.Event()

@@ -3,8 +3,6 @@
 PYTEST_DONT_REWRITE: it has no assertions, so pytest need not warn if a test imported it first.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 

@@ -5,8 +5,6 @@ or is left out, as a client would leave it out. They raise `TypeError` or `Value
 would never store. Fields that are to be broken go into `metadata`, `spec` and `status`, which nothing checks.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from datetime import datetime
 from operator import index

@@ -1,7 +1,5 @@
 """Objects with the fields that the platform and Kubernetes fill in, which a plugin's watch can read."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from datetime import datetime
 from typing import Any

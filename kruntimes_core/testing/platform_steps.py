@@ -5,8 +5,6 @@ bound Run starts when time passes, and its attempt ends when the test says so. T
 notice that the Pod of a Run was deleted.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from functools import partial
 

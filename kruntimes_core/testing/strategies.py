@@ -5,8 +5,6 @@ default, labels have the keys `app` and `tier`, and the resources are `runs`, `c
 that your plugin reads.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
@@ -143,7 +141,8 @@ def pods(draw: st.DrawFn, /, **fields: st.SearchStrategy[Any]) -> RuntimePod:
     for run in active:
         usage.update(run.request)
     given = drawn.keys() & {"usage", "latest_ends"}
-    return make_pod(**{"usage": usage, "runs": () if given else active} | drawn)
+    derived: dict[str, Any] = {"usage": usage, "runs": () if given else active}
+    return make_pod(**derived | drawn)
 
 
 def _active_runs(resources: Iterable[str]) -> st.SearchStrategy[ActiveRun]:

@@ -1,7 +1,5 @@
 """The check that a page is accessible and fits its window."""
 
-from __future__ import annotations
-
 import os
 
 from axe_playwright_python.sync_playwright import Axe

@@ -1,13 +1,10 @@
 """A headless Chromium from the PATH, and a scheduler in a thread whose live page it opens."""
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterator
 from contextlib import asynccontextmanager
 from datetime import timedelta
-from typing import TypeVar
 
 import pytest
 from playwright.sync_api import Browser, Page, expect, sync_playwright
@@ -25,7 +22,6 @@ from kruntimes_core.testing.builders import NOW
 from kruntimes_core.testing.harness.object_tracker import RUNS
 from kruntimes_core.testing.objects import time_text
 
-T = TypeVar("T")
 SECONDS = 20
 
 
@@ -68,13 +64,13 @@ class Served:
         await self.endpoints.open(None, None, ListenAddress("127.0.0.1", self.port, ""))
         self.port = self.endpoints.listening["debug"][1]
 
-    def on_loop(self, action: Callable[[SchedulerCluster], T]) -> T:
+    def on_loop[T](self, action: Callable[[SchedulerCluster], T]) -> T:
         async def act() -> T:
             return action(self.site)
 
         return self.wait(act())
 
-    def wait(self, work: Coroutine[None, None, T]) -> T:
+    def wait[T](self, work: Coroutine[None, None, T]) -> T:
         return asyncio.run_coroutine_threadsafe(work, self.loop).result(SECONDS)
 
 

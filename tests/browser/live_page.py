@@ -1,7 +1,5 @@
 """Opens the live page, and reads its tables."""
 
-from __future__ import annotations
-
 from playwright.sync_api import Page, expect
 
 

@@ -1,7 +1,5 @@
 """The live page in Chromium. With SCREENSHOTS=FOLDER the test of accessibility also saves what it sees."""
 
-from __future__ import annotations
-
 import re
 from typing import Literal
 

@@ -1,7 +1,5 @@
 """The times, counts, names and banners of the live page, in Chromium."""
 
-from __future__ import annotations
-
 import pytest
 from playwright.sync_api import Page, expect
 from virtual.scheduler_cluster import SchedulerCluster

@@ -1,7 +1,5 @@
 """The live page of a busy cluster. With SCREENSHOTS=FOLDER the test saves the picture of the README."""
 
-from __future__ import annotations
-
 from concurrent.futures import ThreadPoolExecutor
 
 from playwright.sync_api import Browser, Route, expect

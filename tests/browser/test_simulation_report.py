@@ -1,7 +1,5 @@
 """The file of `kruntimes simulate --html` in a browser."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

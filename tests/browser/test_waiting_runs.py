@@ -1,7 +1,5 @@
 """Finding a waiting Run in Chromium, and following its advice."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

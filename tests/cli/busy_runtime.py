@@ -1,7 +1,5 @@
 """A Runtime on the embedded API server, for which `scale` and `drain` hardly wait."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path

@@ -5,8 +5,6 @@ it loads any plugin. Each fork has its own arguments, environment, folder and pi
 ends like any Python process. A test of the start itself, or of hash seeds, needs `run_command` instead.
 """
 
-from __future__ import annotations
-
 import atexit
 import contextlib
 import gc

@@ -3,8 +3,6 @@
 Nothing is built: a module, a `.dist-info` folder and the search path are all that an entry point needs.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """A Runtime Pod that belongs to a ReplicaSet."""
 
-from __future__ import annotations
-
 
 def replica(name):
     """Return a Pod of the Runtime py, as its ReplicaSet creates it."""

@@ -1,7 +1,5 @@
 """Bad input gives exit code 2 and a one-line error that says what is wrong and what to do."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """Commands reach the leader or read live objects: on the embedded API server, with a script as kubectl."""
 
-from __future__ import annotations
-
 import json
 import os
 import signal

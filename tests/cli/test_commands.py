@@ -1,7 +1,5 @@
 """A hanging plugin ends a command at the time limit with a one-line error. Signals end a command too."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

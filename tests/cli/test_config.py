@@ -1,7 +1,5 @@
 """`kruntimes config` shows the effective settings in a reusable form, and stops where the start does."""
 
-from __future__ import annotations
-
 import io
 import json
 import re

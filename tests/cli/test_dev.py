@@ -1,7 +1,5 @@
 """The output of `kruntimes dev`: the overview on a terminal, the progress lines, and the summary."""
 
-from __future__ import annotations
-
 import io
 import os
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """A development cluster ends by itself, or when it is told to; and leaves nothing behind."""
 
-from __future__ import annotations
-
 import html
 import json
 import os

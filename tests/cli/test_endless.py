@@ -1,7 +1,5 @@
 """Endless input gives a one-line error and exit code 2 in every command."""
 
-from __future__ import annotations
-
 import io
 import subprocess
 import sys

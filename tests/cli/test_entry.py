@@ -1,7 +1,5 @@
 """A signal during the start or the exit of the process causes no traceback."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

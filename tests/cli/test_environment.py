@@ -1,7 +1,5 @@
 """Environment variables that dependencies read either have no effect or are named in the error."""
 
-from __future__ import annotations
-
 import os
 import resource
 import subprocess

@@ -1,7 +1,5 @@
 """A plugin whose import or constructor does not return is named by every command, and by a reload."""
 
-from __future__ import annotations
-
 import asyncio
 import io
 import json

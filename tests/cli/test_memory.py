@@ -1,7 +1,5 @@
 """The garbage collector rarely scans all the objects of a scheduler."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import mmap

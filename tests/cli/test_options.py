@@ -1,7 +1,5 @@
 """Numeric options: each integer has an upper limit, and an invalid value gets a plain error."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import click

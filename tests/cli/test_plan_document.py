@@ -1,7 +1,5 @@
 """The plan document: its fields, reproducible output, exit codes, and consistent scores."""
 
-from __future__ import annotations
-
 import importlib.metadata
 import json
 from pathlib import Path

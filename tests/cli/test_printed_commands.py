@@ -1,7 +1,5 @@
 """A printed command acts on the cluster that was asked, and not on the current context."""
 
-from __future__ import annotations
-
 import json
 import shlex
 

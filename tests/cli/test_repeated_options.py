@@ -1,7 +1,5 @@
 """No command drops a file, a Pod or a resource in silence when its option is repeated."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import click

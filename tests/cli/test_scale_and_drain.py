@@ -1,7 +1,5 @@
 """The commands `scale` and `drain` on the embedded API server. tests/cluster/scaling tests their steps."""
 
-from __future__ import annotations
-
 import os
 import re
 import select

@@ -1,7 +1,5 @@
 """The options of `kruntimes scheduler`, and the line with which it refuses to start."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A scheduler that cannot start exits with one error line and code 2, and does not log that it started."""
 
-from __future__ import annotations
-
 import json
 import socket
 import ssl

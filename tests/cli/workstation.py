@@ -1,7 +1,5 @@
 """A user's machine with a kubeconfig and a kubectl, and the cluster that they lead to."""
 
-from __future__ import annotations
-
 import io
 import shutil
 from collections.abc import AsyncIterator, Iterator, Mapping, Sequence

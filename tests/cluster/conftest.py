@@ -1,7 +1,5 @@
 """Fixtures that the tests of the package `cluster` share."""
 
-from __future__ import annotations
-
 import pytest
 
 from harness import installed_profiles

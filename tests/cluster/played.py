@@ -1,7 +1,5 @@
 """Decorators that run an async test in virtual time, with a scheduler that has the supplied plugins."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Coroutine
 from functools import partial, update_wrapper
 from inspect import Parameter, Signature, signature

@@ -1,7 +1,5 @@
 """A missing permission is reported with verb, resource and namespace, until a response shows it granted."""
 
-from __future__ import annotations
-
 import asyncio
 import io
 from collections.abc import AsyncGenerator, Mapping
@@ -61,7 +59,7 @@ class Answering:
     async def request(self, call: Call) -> Response:
         return self.answer
 
-    async def stream(self, call: Call) -> AsyncGenerator[bytes, None]:
+    async def stream(self, call: Call) -> AsyncGenerator[bytes]:
         if self.answer.status != 200:
             raise StreamRefusedError(self.answer)
         yield b""

@@ -1,7 +1,5 @@
 """Finds where the responses of two servers differ, and lists the accepted differences with reasons."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from fnmatch import fnmatchcase

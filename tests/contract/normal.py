@@ -6,8 +6,6 @@ continue tokens lose their value; managedFields, which the embedded server never
 compared, not its prose, nor what the columns of a table say of themselves.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any

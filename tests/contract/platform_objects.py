@@ -1,7 +1,5 @@
 """Specs and conditions as the platform and its users write them."""
 
-from __future__ import annotations
-
 from realcluster.client import RUNS, RUNTIMES, WORKSPACES, Object
 
 NOW, LATER = "2026-01-02T03:04:05Z", "2026-01-02T03:05:06Z"

@@ -1,7 +1,5 @@
 """What a script works with: one server, one namespace of its own, and a record of all that was said."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import closing, contextmanager
 from typing import Any

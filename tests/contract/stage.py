@@ -4,8 +4,6 @@ A script is a function of a `RecordingClient` that asserts what matters. The com
 responses finds the rest.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import closing

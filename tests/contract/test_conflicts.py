@@ -1,7 +1,5 @@
 """A write with a stale resourceVersion is refused, whatever its form."""
 
-from __future__ import annotations
-
 from embedded.bodies import lease_body, pod_body, run_body
 from realcluster.client import LEASES, PODS, RUNS, Object
 from tests.contract.recording_client import RecordingClient

@@ -1,7 +1,5 @@
 """Valid and invalid objects of the CRDs: what the API stores, what it refuses, and at which field."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 import pytest
@@ -45,7 +43,11 @@ def holds(stored: object, sent: object) -> bool:
     if isinstance(sent, dict):
         return isinstance(stored, dict) and all(holds(stored.get(name), sent[name]) for name in sent)
     if isinstance(sent, list):
-        return isinstance(stored, list) and len(stored) == len(sent) and all(map(holds, stored, sent))
+        return (
+            isinstance(stored, list)
+            and len(stored) == len(sent)
+            and all(map(holds, stored, sent, strict=True))
+        )
     return type(stored) is type(sent) and stored == sent
 
 

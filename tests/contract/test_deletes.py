@@ -1,7 +1,5 @@
 """Deletions: at once, in two steps, conditional, and of whole collections."""
 
-from __future__ import annotations
-
 from embedded.bodies import event_body, lease_body, pod_body, run_body
 from realcluster.client import EVENTS, LEASES, NAMESPACES, PODS, RUNS
 from tests.contract.recording_client import RecordingClient

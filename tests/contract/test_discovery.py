@@ -1,7 +1,5 @@
 """What a client finds out about the server, as far as kubectl and client libraries need it."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """`fieldValidation`: unknown fields are refused, warned about or ignored."""
 
-from __future__ import annotations
-
 from embedded.bodies import pod_body, run_body
 from realcluster.client import PODS, RUNS
 from tests.contract.recording_client import RecordingClient

@@ -1,7 +1,5 @@
 """The kinds that come with the API server: Events, Leases, Namespaces and CustomResourceDefinitions."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from embedded.bodies import event_body, lease_body

@@ -1,7 +1,5 @@
 """Lists: whole, in pages, at a version, and selected."""
 
-from __future__ import annotations
-
 from embedded.bodies import pod_body, run_body
 from realcluster.client import PODS, RUNS
 from tests.contract.recording_client import RecordingClient

@@ -1,7 +1,5 @@
 """Names and other metadata: made by the server, or judged by it."""
 
-from __future__ import annotations
-
 from embedded.bodies import lease_body, pod_body, run_body
 from realcluster.client import NAMESPACES, PODS, RUNS
 from tests.contract.recording_client import RecordingClient

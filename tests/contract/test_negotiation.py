@@ -1,7 +1,5 @@
 """Content negotiation: which `Accept` and `Content-Type` headers are served, and which are refused."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from embedded.bodies import pod_body, run_body

@@ -1,7 +1,5 @@
 """Objects as they are stored: filled in, pruned, numbered; and what a new version takes over."""
 
-from __future__ import annotations
-
 from embedded.bodies import pod_body, run_body, workspace_body
 from realcluster.client import PODS, RUNS, WORKSPACES
 from tests.contract.recording_client import RecordingClient

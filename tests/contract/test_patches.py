@@ -1,7 +1,5 @@
 """Merge, JSON and strategic merge patches, and malformed ones."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from embedded.bodies import pod_body, run_body

@@ -3,8 +3,6 @@
 Every field of the CRDs is in one of them, defaults too, so that what is stored is what was sent.
 """
 
-from __future__ import annotations
-
 import base64
 import copy
 from typing import Any

@@ -1,7 +1,5 @@
 """Invalid requests: wrong paths, methods, media types and bodies."""
 
-from __future__ import annotations
-
 from embedded.bodies import pod_body, run_body
 from realcluster.client import NAMESPACES, PODS, RUNS
 from tests.contract.recording_client import RecordingClient

@@ -1,7 +1,5 @@
 """Label and field selectors, the good and the bad."""
 
-from __future__ import annotations
-
 from embedded.bodies import event_body, pod_body, run_body
 from realcluster.client import EVENTS, OLD_EVENTS, PODS, RUNS
 from tests.contract.recording_client import RecordingClient

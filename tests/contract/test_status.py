@@ -1,7 +1,5 @@
 """The status subresource: what it takes, what it leaves, and what it judges."""
 
-from __future__ import annotations
-
 from embedded.bodies import pod_body, run_body
 from kruntimes_core.testing import condition_object
 from realcluster.client import PODS, RUNS, RUNTIMES, WORKSPACES

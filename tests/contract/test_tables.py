@@ -1,7 +1,5 @@
 """Responses as a Table and as PartialObjectMetadata."""
 
-from __future__ import annotations
-
 from embedded.bodies import event_body, lease_body, pod_body, run_body, workspace_body
 from realcluster.client import EVENTS, LEASES, NAMESPACES, OLD_EVENTS, PODS, RUNS, RUNTIMES, WORKSPACES
 from tests.contract.recording_client import METADATA, METADATA_LIST, TABLE, RecordingClient

@@ -1,7 +1,5 @@
 """The suite's own tools: what they make equal, what they find different, and what they accept."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """The kinds that are served for plugins to watch: Nodes and ConfigMaps."""
 
-from __future__ import annotations
-
 from realcluster.client import PATCHES, Object, Resource
 from tests.contract.recording_client import TABLE, RecordingClient
 from tests.contract.stage import contract

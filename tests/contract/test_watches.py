@@ -1,7 +1,5 @@
 """Watches: what they begin with, what they tell, and how they end."""
 
-from __future__ import annotations
-
 from contextlib import ExitStack
 from typing import Any
 

@@ -1,7 +1,5 @@
 """A Dockerfile, read: its instructions, their flags, and the variables that they name."""
 
-from __future__ import annotations
-
 import io
 import json
 import re

@@ -1,7 +1,5 @@
 """An image in a folder in place of `/`, and processes in it, without a container engine."""
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

@@ -1,7 +1,5 @@
 """A shell in which an operator types commands, with the real kubectl."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

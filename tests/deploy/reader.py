@@ -1,7 +1,5 @@
 """A reader who types what a page says at a cluster."""
 
-from __future__ import annotations
-
 import json
 import shlex
 import shutil

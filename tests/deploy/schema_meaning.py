@@ -4,8 +4,6 @@ Versions of pydantic differ in where a definition stands, in the order of altern
 nothing. What is left here differs only where some value is valid by one schema and invalid by the other.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any

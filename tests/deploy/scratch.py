@@ -3,8 +3,6 @@
 What this cannot show: the base image (this Python stands for it), a build in a clean system, and layers.
 """
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Mapping, Sequence
 from pathlib import Path

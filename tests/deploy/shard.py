@@ -1,7 +1,5 @@
 """A release of the chart with its guard, whose Deployments run as local processes."""
 
-from __future__ import annotations
-
 import re
 import shutil
 from contextlib import ExitStack

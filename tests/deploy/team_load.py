@@ -1,7 +1,5 @@
 """A team that keeps its Runtime Pods full, and deletes one Pod after the other, in a thread of its own."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator
 from concurrent.futures import Future, ThreadPoolExecutor

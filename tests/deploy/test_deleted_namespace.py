@@ -1,7 +1,5 @@
 """The runbook's two ways to go on after one of `namespaces` was deleted work with the real Helm."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 

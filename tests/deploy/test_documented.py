@@ -1,7 +1,5 @@
 """What the documentation says to type at a cluster is typed: the real helm and kubectl answer."""
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """What the manual and the chart's notes advise about the guard is carried out, with a running guard."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import subprocess

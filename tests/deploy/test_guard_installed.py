@@ -1,7 +1,5 @@
 """The guard's objects on real API servers. No guard runs, so a request fails if the guard is asked."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

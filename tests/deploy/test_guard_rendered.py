@@ -1,7 +1,5 @@
 """The guard's objects fit each other, and stay apart from the scheduler's."""
 
-from __future__ import annotations
-
 import ssl
 from base64 import b64decode
 from contextlib import suppress

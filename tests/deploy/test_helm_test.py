@@ -1,7 +1,5 @@
 """The script of `helm test` says whether each replica serves its metrics, and exactly one decides."""
 
-from __future__ import annotations
-
 import importlib.util
 import socket
 import subprocess

@@ -1,7 +1,5 @@
 """The commands of the Dockerfile, carried out in a folder: what is in the image, and that it works there."""
 
-from __future__ import annotations
-
 import re
 import stat
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Alerts and the dashboard ask for series that a scheduler has, by labels that these series have."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable, Iterator, Mapping

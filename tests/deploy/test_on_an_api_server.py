@@ -1,7 +1,5 @@
 """A real API server accepts the chart's objects, and admits its Pods in a restricted namespace."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

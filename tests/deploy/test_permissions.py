@@ -1,7 +1,5 @@
 """The scheduler has only the API permissions that it uses, and minimal privileges in its Pod."""
 
-from __future__ import annotations
-
 from deployment.chart import Object, Rendered, render
 from kruntimes_core.cluster.client.resources import LEASE, LEASES
 from kruntimes_core.cluster.permissions import REQUIRED, Permission

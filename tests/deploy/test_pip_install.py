@@ -3,8 +3,6 @@
 The commands run as the test's own user. `tests/packaging/real_image.py` shows what the image's user may do.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """The chart gives the Pods `plugins.files` unchanged, or says why it cannot."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

@@ -3,8 +3,6 @@
 `test_switch_over.py` builds and starts an image of one's own.
 """
 
-from __future__ import annotations
-
 import hashlib
 import os
 import shutil

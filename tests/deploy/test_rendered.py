@@ -1,7 +1,5 @@
 """The chart renders valid objects, and a scheduler with no more than it needs."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import kubernetes_validate

@@ -1,7 +1,5 @@
 """The manual's repair of a release, and its advice about conflicts, are carried out with the real Helm."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

@@ -3,8 +3,6 @@
 The tests also make the mistakes that the manual warns of, which shows that the advice is needed.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from contextlib import closing

@@ -1,7 +1,5 @@
 """The manual's ways back from a bad rule work. `tox -e changes` tries them in random sequences too."""
 
-from __future__ import annotations
-
 import pytest
 from changes import rule_site
 from changes.rule_seeds import FORBIDDEN, SYNTAX_ERROR

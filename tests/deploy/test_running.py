@@ -1,7 +1,5 @@
 """The scheduler works with the arguments, the configuration and the rights that the chart gives it."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The comparison of schemas finds equivalent ones equal, and all others different."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Two releases of the chart share a cluster. What happens to one namespace stops no other."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import ExitStack
 from functools import partial

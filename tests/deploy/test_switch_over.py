@@ -3,8 +3,6 @@
 The tests play the kubelet, the platform's controller and the Go scheduler; our scheduler is its own process.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

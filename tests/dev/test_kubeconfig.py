@@ -1,7 +1,5 @@
 """The kubeconfig of `dev` exists only while the cluster runs, and never overwrites an unrelated file."""
 
-from __future__ import annotations
-
 import errno
 import fcntl
 import os

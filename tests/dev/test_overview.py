@@ -1,7 +1,5 @@
 """The counts and the overview show what the API server accepted."""
 
-from __future__ import annotations
-
 from virtual.calls import always, status
 from virtual.scheduler_cluster import SchedulerCluster, play
 

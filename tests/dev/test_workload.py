@@ -1,7 +1,5 @@
 """What arrives at a development cluster; the demo in virtual time, with the real scheduler and plugins."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from itertools import islice
 

@@ -8,8 +8,6 @@ its command goes on in a terminal of its own until the next block is done. A blo
 top-level keys that the reader sets in that YAML file, whose other keys stay.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """A reader's shell: an environment, what the page tells the reader to write, and commands that are run."""
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

@@ -1,7 +1,5 @@
 """What the documentation shows is what happens: each command is run, each quote is the file."""
 
-import __future__
-
 import json
 import re
 from pathlib import Path
@@ -116,8 +114,7 @@ def test_python_blocks_run_without_errors(page: Page) -> None:
     namespace: dict[str, object] = {"__name__": "shown"}
     for block in page.blocks:
         if block.language == "python" and block.role in ("", "write and run"):
-            flags = __future__.annotations.compiler_flag
-            code = compile(block.text, page.name, "exec", flags=flags, dont_inherit=True)
+            code = compile(block.text, page.name, "exec")
             exec(code, namespace)  # noqa: S102 - it is our own documentation
 
 

@@ -1,7 +1,5 @@
 """The reference of the live bench matches the code: its JSON, its rules and its placeholders."""
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The page on permissions, the manifests and the list in the code agree."""
 
-from __future__ import annotations
-
 from kruntimes_core.cluster.permissions import REQUIRED
 from realcluster.access import ELECTING_RULES, RULES, rights_of
 from tests.docs.pages import first_column, page

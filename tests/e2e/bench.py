@@ -1,7 +1,5 @@
 """A fixture for tests that measure: the bench on the real API server, of our scheduler or of another one."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Fixtures for tests of several schedulers of which one leads."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, closing
 from dataclasses import dataclass

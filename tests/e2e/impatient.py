@@ -1,7 +1,5 @@
 """`kruntimes` with watches of two seconds, so that tests need not wait most of a minute."""
 
-from __future__ import annotations
-
 import sys
 
 from kruntimes_core.cli.main import main

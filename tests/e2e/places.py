@@ -3,8 +3,6 @@
 One scheduler for all tests of a module: it follows all namespaces, and each test has its own.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import ExitStack
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Fixtures for tests in which the scheduler is a process: a namespace to work in, and ways to start it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack
 from pathlib import Path

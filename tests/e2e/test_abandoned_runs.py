@@ -1,7 +1,5 @@
 """After a switch from the Go scheduler, a Run that was stranded long ago is failed, and not executed."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 

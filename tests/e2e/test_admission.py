@@ -1,7 +1,5 @@
 """On a real API server: webhooks that undo, change or deny a write, and a missing status subresource."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

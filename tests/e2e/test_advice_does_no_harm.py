@@ -4,8 +4,6 @@ The sequences are in `changes.advice`. They mostly wait, so a fixture runs many 
 guard and then with it, and each test reports one.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from functools import partial

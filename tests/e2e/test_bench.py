@@ -1,7 +1,5 @@
 """The bench on a real API server: each mode, faulty schedulers, and the cleanup."""
 
-from __future__ import annotations
-
 import json
 import signal
 import subprocess

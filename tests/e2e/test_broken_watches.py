@@ -1,7 +1,5 @@
 """Watches that break and lists that fail midway, between the scheduler and a real API server."""
 
-from __future__ import annotations
-
 import pytest
 from engine_scenes import BASE_MESSAGE, NOT_READY_MESSAGE
 from virtual.calls import status

@@ -1,7 +1,5 @@
 """Cancellations, whenever they come: what the scheduler ends, and what it leaves to others."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

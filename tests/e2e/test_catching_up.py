@@ -1,7 +1,5 @@
 """A standby with a large cache takes over while its watch of Runs lags, on a real API server."""
 
-from __future__ import annotations
-
 import sys
 
 import pytest

@@ -4,8 +4,6 @@ The sequences mostly wait, so a fixture runs many at once, and each test reports
 after every command that no Run was ended, and that it fails and names each Pod that it leaves drained.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

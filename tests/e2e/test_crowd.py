@@ -12,8 +12,6 @@ As a benchmark it checks the targets that are set below. Its short form shows th
 written. In which order is counted in tests/cluster/api_dispatcher/test_request_shares.py.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import secrets

@@ -1,7 +1,5 @@
 """Objects as a real API server hands them out, read by the scheduler."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """A dry run beside a scheduler of other rules, both as processes, on a real kube-apiserver."""
 
-from __future__ import annotations
-
 import json
 import shlex
 from collections.abc import Iterator

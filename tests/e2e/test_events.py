@@ -1,7 +1,5 @@
 """Events on a real API server: kubectl shows each reason, and refused Events block no bind."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from collections.abc import Callable

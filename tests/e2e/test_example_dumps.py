@@ -1,7 +1,5 @@
 """Dumps that plans are made from could have come from a cluster with our CRDs."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """The record of a Go elector is honoured and taken over on a real API server, and Go reads ours."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import time

@@ -4,8 +4,6 @@ The sequences mostly wait, so a fixture runs many at once, and each test reports
 soon as a deletion ends a Run. `settle` checks that every change has ended and that no Pod is left over.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator
 from contextlib import AbstractAsyncContextManager

@@ -1,7 +1,5 @@
 """With `--namespaces`, a namespace whose lists and watches hang stops only itself."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from faultproxy.faults import Fault, Match

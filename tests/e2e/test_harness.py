@@ -1,7 +1,5 @@
 """The test harness enforces RBAC, ends its servers with their process, and gives useful errors."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

@@ -2,8 +2,6 @@
 
 # ruff: noqa: S105, S106
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

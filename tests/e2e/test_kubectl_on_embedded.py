@@ -1,7 +1,5 @@
 """A real kubectl drives the embedded server: what users of `kruntimes dev` type."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from collections.abc import Iterator

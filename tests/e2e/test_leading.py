@@ -1,7 +1,5 @@
 """Two schedulers, real processes under an account with the least rights, on a real kube-apiserver."""
 
-from __future__ import annotations
-
 import signal
 from pathlib import Path
 

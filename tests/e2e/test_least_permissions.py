@@ -3,8 +3,6 @@
 What was asked, and which response came, is read from the API server's audit log.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 from functools import partial

@@ -5,8 +5,6 @@ If a pause left anything behind in the queue of API calls, the later restarts wo
 Without `TIMED`, the queue is short and the server restarts once.
 """
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Each permission of the manifests is revoked in turn, and is reported until it is granted again."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 from dataclasses import dataclass

@@ -10,8 +10,6 @@ Without `TIMED`, the queues are short, and the test only checks that they wake a
 placed.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import threading

@@ -1,7 +1,5 @@
 """The scheduler reports and survives API server outages, network faults and revoked permissions."""
 
-from __future__ import annotations
-
 import pytest
 from virtual.calls import status
 

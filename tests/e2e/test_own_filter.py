@@ -7,8 +7,6 @@ another pool, which only the filter keeps the queue from using.
 Without `TIMED`, the queue is short, and the test only counts cycles and placements.
 """
 
-from __future__ import annotations
-
 import time
 from itertools import count
 from statistics import median

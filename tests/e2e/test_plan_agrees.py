@@ -1,7 +1,5 @@
 """What `kruntimes plan` says of a dump of a cluster is what the scheduler then does there."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from typing import Any

@@ -1,7 +1,5 @@
 """The API Priority and Fairness example gives the scheduler and its Lease separate priority levels."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Another client changes a Run while the scheduler's write is in flight to a real API server."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

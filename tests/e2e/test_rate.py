@@ -1,7 +1,5 @@
 """How fast Runs are bound on a real API server, as a share of what that server takes in the same minute."""
 
-from __future__ import annotations
-
 import pytest
 
 from kruntimes_core.bench.live.load import BenchLoad, Mode

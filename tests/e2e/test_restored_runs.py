@@ -1,7 +1,5 @@
 """A restore executes finished Runs again, unless the scheduler is stopped until their status is back."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 

@@ -1,7 +1,5 @@
 """A thousand Runs on twenty Pods: the scheduler as its own process, with RBAC, on a real kube-apiserver."""
 
-from __future__ import annotations
-
 from realcluster.workload import Workload
 from tests.e2e.schedulers import Start
 from tests.e2e.thousand_runs import place_a_thousand_runs

@@ -1,7 +1,5 @@
 """API server and store are killed, started again and frozen under two schedulers, while Runs come and go."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from contextlib import AbstractContextManager, ExitStack

@@ -3,8 +3,6 @@
 The test plays the users and the Runtimes on a real API server, and the real scheduler places the Runs.
 """
 
-from __future__ import annotations
-
 import csv
 import json
 import os

@@ -1,7 +1,5 @@
 """The soak test passes with each fault once, and its judge detects broken rules."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Mapping
 from pathlib import Path

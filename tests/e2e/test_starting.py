@@ -1,7 +1,5 @@
 """How the scheduler starts and stops on a real API server, and what it says when a right is missing."""
 
-from __future__ import annotations
-
 import json
 import re
 import signal

@@ -1,7 +1,5 @@
 """The scheduler's patches on a real API server: what they change, what they leave, and who wins a race."""
 
-from __future__ import annotations
-
 import copy
 import json
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """The status and the retry in each situation of a Run, by a scheduler as its own process."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from datetime import datetime, timedelta
 from typing import Any

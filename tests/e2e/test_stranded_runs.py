@@ -1,7 +1,5 @@
 """A rollout deletes a Pod before its runtimed has claimed a Run: the scheduler takes the Run back."""
 
-from __future__ import annotations
-
 import pytest
 
 from kruntimes_core.testing.objects import condition_object

@@ -4,8 +4,6 @@ The test plays the other replica: it takes the Lease and releases it again, so o
 times. Without `TIMED` it only counts, and leaves out the quiet cluster, for which etcd has to be current.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator
 from contextlib import closing

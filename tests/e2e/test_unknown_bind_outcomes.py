@@ -1,7 +1,5 @@
 """Binds of which nobody knows whether they were applied, on a real API server: nothing is overcommitted."""
 
-from __future__ import annotations
-
 import pytest
 from engine_scenes import BASE_MESSAGE
 from virtual.calls import status

@@ -1,7 +1,5 @@
 """On a real API server, a developer learns the causes that the scheduler tells an operator."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

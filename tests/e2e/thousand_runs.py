@@ -1,7 +1,5 @@
 """A thousand Runs on twenty Pods, with the checks that must hold on each version of Kubernetes."""
 
-from __future__ import annotations
-
 from engine_scenes import TOO_LARGE_MESSAGE
 
 from realcluster.workload import Workload, condition, in_phase, saying

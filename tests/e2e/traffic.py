@@ -1,7 +1,5 @@
 """Runs that come and go while something else happens: a thread makes them, and ends each that is placed."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
@@ -69,7 +67,7 @@ class Traffic:
             try:
                 with self._lock:
                     self._round(self._ledger.now)
-            except (OSError, HTTPException):
+            except OSError, HTTPException:
                 self._client.close()
 
     def _round(self, now: Statuses) -> None:

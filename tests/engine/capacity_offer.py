@@ -1,7 +1,5 @@
 """Four classes of Runs that wait for one Pod, and a plugin that can fail or hang for one of them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """A scheduler with the installed plugins, and a way to make schedulers with others."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

@@ -4,8 +4,6 @@
 memory after each of ten rounds of creating and deleting, and with 5,000 Runs of 96 terms each.
 """
 
-from __future__ import annotations
-
 import builtins
 import gc
 import resource

@@ -1,7 +1,5 @@
 """A scheduler whose recheck pauses after each step, and the forms in which a plugin may keep its state."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import cached_property
 from typing import Any, NamedTuple

@@ -1,7 +1,5 @@
 """A plugin that keeps something for each Run, and a scheduler with two of them."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from harness import SteppedScheduler

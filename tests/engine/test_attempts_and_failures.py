@@ -1,7 +1,5 @@
 """What is counted of single Runs: how often each was tried, and why one ended as Failed."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The write of a bind: what it changes, when it waits, and when it is dropped."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Pods, Runs, plugins and the Lease change while the first Run of a waiting class is planned again."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

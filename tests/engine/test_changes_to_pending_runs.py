@@ -1,7 +1,5 @@
 """A Pending Run is relabelled, cancelled or deleted."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """The order of hook calls in one cycle."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The message of a waiting Run is deferred for a moment, so a Run that is placed soon never gets one."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 import pytest

@@ -1,7 +1,5 @@
 """A drained Pod keeps its Runs and gets no new ones."""
 
-from __future__ import annotations
-
 from harness import SteppedScheduler
 from kruntimes_core.model.metadata import UNSCHEDULABLE
 from kruntimes_core.testing.builders import NAMESPACE

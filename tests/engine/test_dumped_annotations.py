@@ -1,7 +1,5 @@
 """A dump lacks the copies of a Run's spec that tools keep in annotations."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """A plugin's value may fail when the scheduler compares, hashes or prints it. The scheduler goes on."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from datetime import datetime, timedelta, timezone, tzinfo
 from enum import Enum

@@ -1,7 +1,5 @@
 """Runs with large selectors: what the scheduler keeps of them is bounded in bytes, and goes when they go."""
 
-from __future__ import annotations
-
 import weakref
 from functools import partial
 from typing import Any

@@ -1,7 +1,5 @@
 """An outdated waiting message is corrected once, after a delay and at a limited rate."""
 
-from __future__ import annotations
-
 import pytest
 from engine_scenes import BASE_MESSAGE, NO_PODS_MESSAGE
 

@@ -1,7 +1,5 @@
 """Changes that a watch missed, and objects that were recreated with the same name."""
 
-from __future__ import annotations
-
 import pytest
 
 from harness import SteppedScheduler, defer_request

@@ -1,7 +1,5 @@
 """Writes that the API server keeps refusing or losing are retried with backoff."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

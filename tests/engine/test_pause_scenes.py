@@ -1,7 +1,5 @@
 """Whole workloads: a broken Pod fails few Runs, and Runs with a typo hardly delay the others."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from random import Random
 from statistics import mean

@@ -1,7 +1,5 @@
 """When a Pod that fails its Runs is suspect, rests and is paused. See also `test_pause_scenes.py`."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from itertools import pairwise
 

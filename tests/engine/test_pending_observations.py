@@ -1,7 +1,5 @@
 """An assumed Run is seen as Pending: either the event predates the bind, or the placement has ended."""
 
-from __future__ import annotations
-
 from harness import SteppedScheduler, defer_request, defer_response, lose_request
 from kruntimes_core.engine import events
 from kruntimes_core.engine.api_calls import CallPriority, OutcomeUnknown, Read, Refused, Write

@@ -1,7 +1,5 @@
 """The engine tracks which profiles have Pending Runs, without scanning all Runs."""
 
-from __future__ import annotations
-
 import pytest
 
 from harness import SteppedScheduler

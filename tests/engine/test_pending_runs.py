@@ -1,7 +1,5 @@
 """The summary of Pending Runs by cause is up to date, and does not need to visit each Run."""
 
-from __future__ import annotations
-
 import cProfile
 from datetime import timedelta
 from typing import Any

@@ -1,7 +1,5 @@
 """A broken plugin is never read as a rejection, and never stops another Run."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

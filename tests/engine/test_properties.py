@@ -1,7 +1,5 @@
 """The engine's shortcuts change no decision, in any history. `tests/faults` has the histories with faults."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 

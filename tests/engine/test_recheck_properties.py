@@ -1,7 +1,5 @@
 """In any history, the recheck changes nothing for a correct plugin, and outside data leaves no Run stuck."""
 
-from __future__ import annotations
-
 import inspect
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """A Run that is stuck in a transient stage is read again and recovered. A queued Run is left alone."""
 
-from __future__ import annotations
-
 import pytest
 
 from harness import SteppedScheduler, defer_request, lose_request, refuse

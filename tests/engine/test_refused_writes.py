@@ -1,7 +1,5 @@
 """A refused write was not applied: the capacity is free at once."""
 
-from __future__ import annotations
-
 import pytest
 
 from harness import SteppedScheduler, defer_request, refuse

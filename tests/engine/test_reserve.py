@@ -1,7 +1,5 @@
 """Each plugin whose `reserve` was called gets exactly one call of `unreserve`."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

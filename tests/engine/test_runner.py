@@ -1,7 +1,5 @@
 """The plugin runner alone: which prefilter states share cached results, and which Pod is chosen."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime

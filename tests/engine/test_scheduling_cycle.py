@@ -1,7 +1,5 @@
 """The scheduling cycle: which Run is planned next, and what is checked again before a Pod is reserved."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """For each situation of a Run: its phase, and what the scheduler does."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

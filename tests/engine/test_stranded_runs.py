@@ -1,7 +1,5 @@
 """A Scheduled Run is taken back (made Pending again) only when a lookup proves that its Pod is gone."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from datetime import timedelta
 from random import Random

@@ -1,7 +1,5 @@
 """While the outcome of a write is unknown, no capacity is freed without evidence."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

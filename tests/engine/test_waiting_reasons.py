@@ -1,7 +1,5 @@
 """Which reason a waiting Run shows, and how seldom it is written."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Explanations of a scheduler in virtual time."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from harness import SteppedScheduler

@@ -4,8 +4,6 @@ The tests run the checks on a few seeds, and `python -m tests.faults` on new one
 `AssertionError`, or returns what it has seen.
 """
 
-from __future__ import annotations
-
 from functools import cache
 from random import Random
 from typing import Any

@@ -1,7 +1,5 @@
 """Schedulers in which other Runs or a limit keep a Run waiting, and what its explanation says."""
 
-from __future__ import annotations
-
 from harness import SteppedScheduler
 from kruntimes_core.framework.configuration import build_profiles, load_configuration
 from kruntimes_core.framework.plugin_registry import PluginRegistry

@@ -1,7 +1,5 @@
 """What `why` prints by default for each cause: the cause, the place in the queue, and what to do."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Callable
 from dataclasses import replace

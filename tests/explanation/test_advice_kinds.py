@@ -1,7 +1,5 @@
 """Each kind of command in the source of the advice is carried out by a sequence on a real API server."""
 
-from __future__ import annotations
-
 import ast
 import inspect
 import re

@@ -1,7 +1,5 @@
 """What an explanation says about a Run, and what it leaves alone."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from typing import Any
 

@@ -1,7 +1,5 @@
 """What explanations cost: a decision, while no user asks; and the plugins' thread, while one does."""
 
-from __future__ import annotations
-
 import sys
 from collections import deque
 from itertools import pairwise

@@ -3,8 +3,6 @@
 The oracle is a scheduler on the embedded API server: changes are made to objects, not by the code under test.
 """
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence

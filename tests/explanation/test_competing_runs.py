@@ -3,8 +3,6 @@
 The oracle is the scheduler that answered: changes are made to the objects of its API server.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The rows of `plan --explain` are those of the candidates, and cost what they show."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -4,8 +4,6 @@
 change of it replaces them. tests/e2e/test_changes.py runs the printed commands themselves.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

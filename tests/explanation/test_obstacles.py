@@ -1,7 +1,5 @@
 """`why` says that a Run starts by itself only if that is likely, and otherwise names what is in its way."""
 
-from __future__ import annotations
-
 import pytest
 
 from kruntimes_core.explanation.obstacle_words import LONG_WAIT

@@ -1,7 +1,5 @@
 """Explanations report a paused Pod, and agree with the scheduler about which Runs it gets."""
 
-from __future__ import annotations
-
 from failing_pods import FailingRuntime, Job
 from kruntimes_core import Reject
 from kruntimes_core.explanation import Competition, Questions

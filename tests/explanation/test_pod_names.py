@@ -1,7 +1,5 @@
 """What an explanation says about more Pods does not depend on which Pod has which name."""
 
-from __future__ import annotations
-
 from itertools import permutations
 
 import pytest

@@ -1,7 +1,5 @@
 """A question is collected in steps that do not grow with the queue, and the engine may go on in between."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """What the replays of one explanation cost."""
 
-from __future__ import annotations
-
 import pytest
 
 from harness import SteppedScheduler, watched

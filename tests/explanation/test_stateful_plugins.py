@@ -1,7 +1,5 @@
 """What is shown of a decision is what the plugins returned in it: a stateful plugin is not asked again."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

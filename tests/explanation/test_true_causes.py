@@ -1,7 +1,5 @@
 """`why` names the resource, the Run or the time that a Run really waits for."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 import pytest

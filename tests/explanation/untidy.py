@@ -4,8 +4,6 @@ The oracle acts as a Deployment does: a new Pod comes from the present template,
 copies. Each check raises `AssertionError`, or yields the cases that it has seen.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import replace

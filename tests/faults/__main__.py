@@ -5,8 +5,6 @@ seed in four also checks the order of the queue.
 `--long-queue` first plays the scenes of `growth.py`.
 """
 
-from __future__ import annotations
-
 import argparse
 import gc
 import secrets

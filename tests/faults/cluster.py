@@ -1,7 +1,5 @@
 """The API server, and all that writes to it except schedulers: users, Runtime Pods and their controllers."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator
 from datetime import datetime, timedelta

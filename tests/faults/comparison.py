@@ -1,7 +1,5 @@
 """Compares an explanation, which replays the queue, with what the scheduler then does."""
 
-from __future__ import annotations
-
 import traceback
 from functools import cache
 

@@ -1,7 +1,5 @@
 """The replicas, kept running as a Deployment and a kubelet would."""
 
-from __future__ import annotations
-
 import asyncio
 import traceback
 from itertools import count

@@ -1,7 +1,5 @@
 """What can go wrong during a long queue. Each function returns when the fault has ended."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 

@@ -1,7 +1,5 @@
 """Checks that a disturbance during a long queue makes nothing grow faster than the cluster, or each time."""
 
-from __future__ import annotations
-
 from itertools import pairwise, product
 
 from tests.faults import disturbances

@@ -4,8 +4,6 @@ The engine says who holds which Pod, the order of Runs within a group, how long 
 a timeout to take, and when a delayed holder was to start. All the rest is said again here and in `oracle.py`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from datetime import datetime, timedelta

@@ -1,7 +1,5 @@
 """Makes the faults of a scenario happen."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from contextvars import Context

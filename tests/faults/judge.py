@@ -1,7 +1,5 @@
 """Judges each write that the server accepted: by `InvariantChecker`, and by whose fields it changed."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import datetime
 

@@ -4,8 +4,6 @@ Work is counted in lines of the scheduler that run. Each line takes a little vir
 scheduler's time slices end as they do on a real clock.
 """
 
-from __future__ import annotations
-
 import asyncio
 import io
 from collections import Counter, deque

@@ -1,7 +1,5 @@
 """A virtual loop that several processes share, each of which can be stopped as by SIGSTOP."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from contextvars import Context, ContextVar

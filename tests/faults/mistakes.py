@@ -5,8 +5,6 @@ part of takeovers, holds, shares, limits, watches or pauses. Each is a patch tha
 `MonkeyPatch.setattr` raises if its target does not exist any more.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import nullcontext
 from dataclasses import replace

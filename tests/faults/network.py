@@ -1,7 +1,5 @@
 """One replica's way to the API server: a delay on every step, and the faults of watches and writes."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import AsyncGenerator, Callable
@@ -203,7 +201,7 @@ class Network(FaultyTransport):
 
     # Watches
 
-    async def stream(self, call: Call) -> AsyncGenerator[bytes, None]:
+    async def stream(self, call: Call) -> AsyncGenerator[bytes]:
         what, opened = target(call), None
         try:
             async with aclosing(super().stream(call)) as chunks:
@@ -231,7 +229,7 @@ class Network(FaultyTransport):
             return answer
         return _forbidden(what) if self._strikes("permission withdrawn", what.kind) else None
 
-    async def _pass_on(self, inner: AsyncGenerator[bytes, None], stream: Stream) -> None:
+    async def _pass_on(self, inner: AsyncGenerator[bytes], stream: Stream) -> None:
         plural = stream.plural
         async with aclosing(inner):
             async for chunk in inner:

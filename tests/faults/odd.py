@@ -3,8 +3,6 @@
 It accepts all other Runs, so the oracle expects them to be placed as if the plugin were not there.
 """
 
-from __future__ import annotations
-
 from kruntimes_core.framework.profile import ActivePlugin
 from kruntimes_core.testing.plugins import fake_plugin
 from tests.faults.record import Record

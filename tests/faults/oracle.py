@@ -1,7 +1,5 @@
 """A simple second implementation of where a Run may go, with no plugin and no cache."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta

@@ -1,7 +1,5 @@
 """Gives new seeds to the property of `tests/engine/scheduling_queue/test_order_properties.py`."""
 
-from __future__ import annotations
-
 import traceback
 
 from harness import installed_profiles

@@ -1,7 +1,5 @@
 """Judges what one scheduler does while a namespace of its `namespaces` is paused."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections import Counter

@@ -1,7 +1,5 @@
 """Plugins of every sort that the scheduler treats differently."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import replace
 from datetime import timedelta

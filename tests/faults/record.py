@@ -1,7 +1,5 @@
 """What all parts of a simulation share: the faults in force, the history, counters and violations."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """What must be true once the faults have stopped."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator

@@ -1,7 +1,5 @@
 """One scheduler process, whole but for its threads and sockets, and a watch on each of its decisions."""
 
-from __future__ import annotations
-
 import asyncio
 import io
 from collections.abc import Callable

@@ -1,15 +1,10 @@
 """All that a seed fixes before a simulation begins: configuration, workload, and the list of faults."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from random import Random
-from typing import TypeVar
 
 from kruntimes_core.testing.builders import NAMESPACE
-
-T = TypeVar("T")
 
 FAULTS_END = 18.0
 """Seconds. Runs come and faults begin until then."""
@@ -83,13 +78,13 @@ class Choices:
     def random(self, name: str) -> Random:
         return Random(f"{self._name}/{name}")
 
-    def one(self, name: str, options: Sequence[T]) -> T:
+    def one[T](self, name: str, options: Sequence[T]) -> T:
         return self.random(name).choice(options)
 
     def chance(self, name: str, probability: float) -> bool:
         return self.random(name).random() < probability
 
-    def sometimes(self, name: str, probability: float, options: Sequence[T]) -> T | None:
+    def sometimes[T](self, name: str, probability: float, options: Sequence[T]) -> T | None:
         return self.one(f"which {name}", options) if self.chance(name, probability) else None
 
 

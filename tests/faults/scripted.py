@@ -1,7 +1,5 @@
 """Scenarios that are written by hand, because seeds seldom draw them."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from tests.faults.scenario import (

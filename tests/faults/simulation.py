@@ -1,7 +1,5 @@
 """`run(seed)`: one history of the whole scheduler under faults. `shrink` finds the faults that matter."""
 
-from __future__ import annotations
-
 import asyncio
 import traceback
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """A large Run beside an endless stream of others, which fill each slot as soon as it is free."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import astuple, replace
 from itertools import count

@@ -1,7 +1,5 @@
 """The simulation can fail: it finds each deliberate mistake, and says how to see the failure again."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from itertools import islice

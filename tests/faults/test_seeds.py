@@ -1,7 +1,5 @@
 """A fixed set of seeds, and each seed that has ever failed. `python -m tests.faults` tries new ones."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

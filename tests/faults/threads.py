@@ -4,8 +4,6 @@ A greenlet gives way only before a call or inside a plugin. So other tests cover
 the interruption itself, the loop's short wait for a result, and debuggers.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from contextvars import copy_context

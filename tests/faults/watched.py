@@ -1,7 +1,5 @@
 """The objects that the plugin Pools watches, and a judge of what one scheduler keeps of them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 

@@ -1,7 +1,5 @@
 """Fake distributions on disk: a module, and the `.dist-info` folder that an installer would leave."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator, Sequence
 from importlib.metadata import Distribution, distributions

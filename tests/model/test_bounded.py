@@ -1,7 +1,5 @@
 """A cache whose bound is bytes."""
 
-from __future__ import annotations
-
 from kruntimes_core.model.bounded import BoundedCache
 
 

@@ -1,7 +1,5 @@
 """Constructors refuse or convert a value of a wrong type, which would silently affect decisions."""
 
-from __future__ import annotations
-
 import pickle
 from collections.abc import Callable
 from datetime import UTC, datetime

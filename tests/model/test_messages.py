@@ -1,7 +1,5 @@
 """The helpers that format values, names and counts in messages."""
 
-from __future__ import annotations
-
 import ast
 import re
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Quantities against an evaluator of their grammar that shares nothing with the code; ratios as fractions."""
 
-from __future__ import annotations
-
 import re
 from fractions import Fraction
 from math import ceil

@@ -1,7 +1,5 @@
 """Files that a user names are read up to a bound, and YAML or JSON into values or an error with its line."""
 
-from __future__ import annotations
-
 import io
 import json
 import os

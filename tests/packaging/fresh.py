@@ -5,8 +5,6 @@ real metadata and only point to the files in the environment of the tests, so th
 used and not declared is missing, and an installer that looks for one of our names fails.
 """
 
-from __future__ import annotations
-
 import os
 import shlex
 import shutil

@@ -1,5 +1,6 @@
 """For `tox -e image` alone: buildah builds the Dockerfile on a real Debian, without a registry."""
 
+import asyncio
 import json
 import os
 import re
@@ -11,6 +12,7 @@ from pathlib import Path
 from shutil import copy, rmtree, which
 
 import pytest
+import rattler
 from uv import find_uv_bin
 
 from kruntimes_core import __version__
@@ -28,14 +30,14 @@ __all__ = ["cluster", "namespace", "service_account", "start", "work"]
 pytestmark = pytest.mark.timeout(1800)
 ROOT = Path(__file__).parents[2]
 BASE = re.findall(r"^ARG BASE_IMAGE=(.+)$", (ROOT / "deploy/Dockerfile").read_text(), re.MULTILINE)[0]
-"""Debian with its own Python gets this name, so that the build needs no argument and pulls nothing."""
+"""Debian with Python gets this name, so that the build needs no argument and pulls nothing."""
 IMAGE, DERIVED = f"registry.example.com/kruntimes-scheduler:{__version__}", "localhost/with-plugin"
 SHIPPING = page("docs/operate/ship-plugins.md")
 (DOCKERFILE,) = (block.text for block in SHIPPING.blocks if block.target == "Dockerfile")
 REFERENCE = page("docs/reference/scheduler.md")
 (WITH_SECRET,) = (block.text for block in SHIPPING.blocks if "type=secret" in block.text)
 (UV_WITH_SECRET,) = (block.text for block in REFERENCE.blocks if "type=secret" in block.text)
-PYTHON = "python3,python3-venv,python3-pip,python-is-python3,ca-certificates"
+PYTHON = re.findall(r"python:([\d.]+)", BASE)[0]
 CERTIFICATES = "/etc/ssl/certs/ca-certificates.crt"
 Command = Callable[..., str]
 
@@ -46,12 +48,19 @@ def run(*command: str | Path) -> str:
     return done.stdout.strip()
 
 
+async def install_python(prefix: Path) -> None:
+    """Install what the official image has in /usr/local. Debian's own Python is too old."""
+    specs = [f"python={PYTHON}", "pip"]
+    records = await rattler.solve(["conda-forge"], specs, virtual_packages=rattler.VirtualPackage.detect())
+    await rattler.install(records, prefix, alternative_target_prefix="/usr/local", show_progress=False)
+
+
 def make_base(buildah: Command, folder: Path) -> None:
     """Store Debian with Python as the image `BASE`."""
-    run("debootstrap", "--variant=minbase", f"--include={PYTHON}", "bookworm", folder)
-    (folder / "usr/lib/python3.11/EXTERNALLY-MANAGED").unlink()
+    run("debootstrap", "--variant=minbase", "--include=ca-certificates", "bookworm", folder)
+    asyncio.run(install_python(folder / "usr/local"))
     # As in the official image.
-    for bytecode in list(folder.glob("usr/lib/python3.11/**/__pycache__")):
+    for bytecode in list(folder.glob("usr/local/lib/python3*/**/__pycache__")):
         rmtree(bytecode)
     container = buildah("from", "scratch")
     buildah("add", container, folder, "/")

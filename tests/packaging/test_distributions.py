@@ -1,7 +1,5 @@
 """The sdist and the wheel have the whole package, and nothing that only a checkout needs."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

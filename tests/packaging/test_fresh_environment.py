@@ -1,7 +1,5 @@
 """The wheels where somebody else installs them: no checkout, no tools of ours, no home to write to."""
 
-from __future__ import annotations
-
 import json
 import re
 import shutil

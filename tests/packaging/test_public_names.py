@@ -1,7 +1,5 @@
 """The public names are those of the package, though none is imported before it is asked for."""
 
-from __future__ import annotations
-
 import pytest
 
 import kruntimes_core

@@ -4,8 +4,6 @@ All choices come from one `Random`: a plain one gives dense clusters by the thou
 gives those that shrink.
 """
 
-from __future__ import annotations
-
 from random import Random
 from typing import Any
 

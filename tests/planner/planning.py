@@ -1,7 +1,5 @@
 """From API objects to a plan document, without a process: what most scenarios look at."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from datetime import datetime
 from typing import Any

@@ -4,8 +4,6 @@ Slow and plain on purpose: it reads the JSON objects itself, keeps no index, sha
 each placement tries every waiting Run again, from the first. It imports nothing of the project.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta

@@ -3,8 +3,6 @@
 Plain readings of the objects' fields, without a value type of the project.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from datetime import UTC, datetime, timedelta

@@ -1,7 +1,5 @@
 """What a plan does for each decision does not grow with the number of Pods, or of earlier failures."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from unittest.mock import patch

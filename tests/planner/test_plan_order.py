@@ -1,7 +1,5 @@
 """A plan lists Runs in order of arrival. A Run that is woken moves to where it was last decided."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

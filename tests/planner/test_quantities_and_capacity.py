@@ -1,7 +1,5 @@
 """Quantities in any notation, sums without overflow or rounding, and exact ties."""
 
-from __future__ import annotations
-
 from fractions import Fraction
 from itertools import permutations
 from typing import Any

@@ -1,7 +1,5 @@
 """The planner against a second one, written from the rules alone, on thousands of small clusters."""
 
-from __future__ import annotations
-
 from random import Random
 from typing import Any
 

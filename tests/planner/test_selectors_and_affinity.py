@@ -1,7 +1,5 @@
 """Label selectors, affinity terms, and Runs and Pods that are terminating."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Heartbeat staleness, retry delays, and the time at which a plan is made."""
 
-from __future__ import annotations
-
 import json
 from datetime import datetime, timedelta
 from typing import Any

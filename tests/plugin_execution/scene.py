@@ -1,7 +1,5 @@
 """Work for a plugin worker, and a worker that gives up on a call soon."""
 
-from __future__ import annotations
-
 import asyncio
 import io
 from collections.abc import Awaitable, Callable

@@ -1,7 +1,5 @@
 """The time limit covers all calls for one Run, and its error tells calls that add up from one that hangs."""
 
-from __future__ import annotations
-
 import re
 import threading
 import time

@@ -1,7 +1,5 @@
 """A command that asks plugins ends though one of them hangs, and says which."""
 
-from __future__ import annotations
-
 import itertools
 import signal
 import threading

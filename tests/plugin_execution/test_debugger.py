@@ -1,7 +1,5 @@
 """A call that somebody has stopped in a debugger has no time limit, where there is a terminal."""
 
-from __future__ import annotations
-
 import asyncio
 import io
 import subprocess

@@ -1,7 +1,5 @@
 """Each call of `reserve` gets its `unreserve`, which is deferred while the plugin is stuck."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 import threading

@@ -1,7 +1,5 @@
 """A plugin that hangs blocks only its own Runs, is reported, and is not called until it returns."""
 
-from __future__ import annotations
-
 import re
 import sys
 import threading

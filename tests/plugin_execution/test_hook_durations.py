@@ -1,7 +1,5 @@
 """A sample of the calls of each hook is measured, on the thread of its profile."""
 
-from __future__ import annotations
-
 from itertools import count
 
 import pytest

@@ -1,7 +1,5 @@
 """What is written while the capture passes a line on does not enter the capture again."""
 
-from __future__ import annotations
-
 import logging
 import subprocess
 import sys

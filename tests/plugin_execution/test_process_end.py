@@ -1,7 +1,5 @@
 """The process exits with the code of its work, even if an exit handler hangs."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A call that does not return blocks its profile alone, and what is called afterwards are new instances."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 import time

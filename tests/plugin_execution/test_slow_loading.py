@@ -1,7 +1,5 @@
 """At the start, an import or a constructor may take much longer than a hook."""
 
-from __future__ import annotations
-
 import itertools
 import threading
 from collections.abc import Iterator

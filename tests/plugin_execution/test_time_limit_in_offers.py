@@ -1,7 +1,5 @@
 """A retry that exceeds the time limit reports the plugin and loses no Run."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 

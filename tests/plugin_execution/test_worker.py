@@ -1,7 +1,5 @@
 """Work runs on another thread, and the event loop waits for it only briefly."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from typing import Any

@@ -1,7 +1,5 @@
 """The part of a running scheduler that reloads its configuration, without the rest of it."""
 
-from __future__ import annotations
-
 import asyncio
 import io
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """A small cluster for the tests of the live page, and the names that a page shows."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Awaitable, Callable
 

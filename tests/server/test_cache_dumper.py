@@ -1,7 +1,5 @@
 """The dump of a running scheduler, by its page and by SIGUSR2."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import io
@@ -58,7 +56,7 @@ def test_plan_reads_the_dump_of_a_running_scheduler(
 def test_a_dump_that_cannot_be_written_is_one_line_and_leaves_no_file(
     tmp_path: Path, folder: str, why: str
 ) -> None:
-    async def chunks() -> AsyncGenerator[str, None]:
+    async def chunks() -> AsyncGenerator[str]:
         yield "{"
         raise OSError(errno.ENOSPC, "No space left on device")
 

@@ -1,7 +1,5 @@
 """The debug pages show the active configuration in full, and are served only on loopback."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

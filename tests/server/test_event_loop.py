@@ -1,4 +1,4 @@
-"""The event loop of a long-running process. `tox -e newest` runs this where loop policies are deprecated."""
+"""The event loop of a long-running process."""
 
 import asyncio
 import warnings

@@ -1,7 +1,5 @@
 """The views of the live page as HTML, in virtual time. tests/browser opens them in a browser."""
 
-from __future__ import annotations
-
 import asyncio
 import html
 import re
@@ -25,7 +23,7 @@ from kruntimes_core.testing.plugins import fake_plugin, profiles_of
 from tests.server.small_cluster import in_cluster, names_in
 
 
-def events(live: LivePage, name: str, **query: str) -> AsyncGenerator[str, None]:
+def events(live: LivePage, name: str, **query: str) -> AsyncGenerator[str]:
     content = live.pages()[f"/ui/events/{name}"](query)
     assert isinstance(content, tuple)
     assert not isinstance(content[0], str)

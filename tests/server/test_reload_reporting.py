@@ -1,7 +1,5 @@
 """Each reload logs one line, which never claims a change that needs a restart."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import sys

@@ -1,7 +1,5 @@
 """A configuration that is read again while the scheduler runs."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import re

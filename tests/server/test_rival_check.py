@@ -1,7 +1,5 @@
 """A scheduler outside a Pod does not start beside a leader of the same Runs."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta

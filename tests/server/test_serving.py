@@ -1,7 +1,5 @@
 """How the command sets the scheduler up: the settings of its file, and its log."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import sys

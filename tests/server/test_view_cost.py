@@ -1,7 +1,5 @@
 """What a view of the live page costs, in lines of code. `tox -e benchmarks` also compares times."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 import time

@@ -1,7 +1,5 @@
 """The Runs that the view Waiting lists, in virtual time."""
 
-from __future__ import annotations
-
 import html
 import re
 

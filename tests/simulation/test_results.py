@@ -1,7 +1,5 @@
 """The document of a simulation."""
 
-from __future__ import annotations
-
 import json
 
 from kruntimes_core.model.run import Request

@@ -1,7 +1,5 @@
 """The simulator places Runs as the scheduler of `kruntimes dev` does, over HTTP and in real time."""
 
-from __future__ import annotations
-
 import asyncio
 import io
 from random import Random

@@ -1,7 +1,5 @@
 """The simulator gives what a naive simulation and queueing theory give, and ends whatever plugins do."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import replace
 from datetime import timedelta

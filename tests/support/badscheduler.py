@@ -3,8 +3,6 @@
 It ignores capacity: it gives Runs to the Pods in turn. FAULT is one of `FAULTS`.
 """
 
-from __future__ import annotations
-
 import json
 import shlex
 import sys

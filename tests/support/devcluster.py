@@ -1,7 +1,5 @@
 """`kruntimes dev` as a process of its own, with pipes or on a terminal."""
 
-from __future__ import annotations
-
 import codecs
 import fcntl
 import os

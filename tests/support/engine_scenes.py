@@ -1,7 +1,5 @@
 """A Run that waits or is in work, and what a user sees of it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any

@@ -1,7 +1,5 @@
 """A Runtime in which Pods can be broken, and Runs can fail by themselves, on the engine in virtual time."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from functools import partial

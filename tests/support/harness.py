@@ -9,8 +9,6 @@ For example:
     assert scheduler.pod_of("r1") == "py-0"
 """
 
-from __future__ import annotations
-
 from collections import Counter, deque
 from collections.abc import Callable, Mapping
 from datetime import timedelta

@@ -1,4 +1,4 @@
-"""A pytest plugin for `newest`, which leaves out the heavy tests that have no reason to run a second time.
+"""A pytest plugin for `awkward`, which leaves out the heavy tests that have no reason to run a second time.
 
 `slow-tests` runs all heavy tests. Most of them are large cases of logic whose small cases are fast tests.
 """

@@ -8,8 +8,6 @@ The platform's checks have no real kubelet. So of the status, the record has onl
 service and runtimed's heartbeat.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator, Mapping

@@ -4,8 +4,6 @@
 imitation plays each `Story` that it can, and gives all statuses of the Run to `assert_as_on_the_platform`.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field

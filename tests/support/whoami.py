@@ -1,7 +1,5 @@
 """A loopback server that tells each client who it is, and kubeconfigs for it. Also an OIDC issuer."""
 
-from __future__ import annotations
-
 import base64
 import json
 import ssl

@@ -1,7 +1,5 @@
 """The tests' follower of a real API server reports the changes that it missed during an outage."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Iterator
 from typing import Any, cast

@@ -88,7 +88,7 @@ def test_each_test_has_its_line_and_a_deprecation_fails_only_the_second(tmp_path
         "import pytest\n@pytest.mark.heavy\ndef test_near_python(): pass"
     )
     fast, heavy = ("new", "deprecated", "property"), ("heavy", "sized[small]", "near_python")
-    assert outcomes(tmp_path, "newest") == dict.fromkeys((*fast, "near_python"), "PASSED")
+    assert outcomes(tmp_path, "awkward") == dict.fromkeys((*fast, "near_python"), "PASSED")
     assert outcomes(tmp_path, "tests") == dict.fromkeys(fast, "PASSED")
     assert outcomes(tmp_path, "heavy") == dict.fromkeys(heavy, "PASSED")
     assert outcomes(tmp_path, "slow-tests") == {

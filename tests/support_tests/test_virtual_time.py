@@ -1,7 +1,5 @@
 """Hours pass in no time, in order, and a standstill is an error."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 

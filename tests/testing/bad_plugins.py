@@ -32,7 +32,7 @@ Checked = Callable[[str], ConformanceReport]
 def kept_open(database: sqlite3.Connection) -> sqlite3.Connection:
     """Keep a plugin's database open until the process ends, and return it.
 
-    Only the plugin's thread may close it, and since Python 3.13 collecting an open one gives a warning.
+    Only the plugin's thread may close it, and collecting an open one gives a warning.
     """
     _DATABASES.append(database)
     return database

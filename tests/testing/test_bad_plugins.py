@@ -885,18 +885,6 @@ def test_the_check_does_not_blame_a_plugin_for_the_pauses_between_two_threads(
     assert len(pauses) > 40
 
 
-@pytest.mark.heavy
-def test_no_trace_function_is_set_while_two_instances_run(
-    checked: Checked, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """Python 3.11 raises an error if two threads are in `sys.settrace` at once."""
-    events, settrace = [], sys.settrace
-    monkeypatch.setattr(sys, "settrace", lambda trace: (settrace(trace), events.append("set")))
-    monkeypatch.setattr(f"{CONFORMANCE}.determinism.check_queue_keys", lambda *_: events.append("play"))
-    assert checked("hook score(self): return 0").findings() == []
-    assert events == ["set", "set", "play", "play"]
-
-
 @pytest.mark.parametrize(
     ("answer", "expected"),
     [("1", CheckStatus.OK), ("int(HOME == threading.get_ident())", CheckStatus.WARNING)],

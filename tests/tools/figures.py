@@ -5,8 +5,6 @@ always come from one run. It needs a quiet machine, and starts its own kube-apis
 which Go builds. With `--tiny` it only tries every command at a tiny size, and writes nothing.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

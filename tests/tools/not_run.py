@@ -10,7 +10,6 @@ from realcluster.balancer import can_lose_packets
 
 _NOT_DOWNLOADED = {
     "chromium or chromium-browser": "the tests of the live page in a browser",
-    "python3.15": "the tests on the newest Python",
     "promtool": "the tests of the alerts",
 }
 

@@ -3,8 +3,6 @@
 `python tests/tools/plateau.py [ROUNDS]` prints the resident memory after each round.
 """
 
-from __future__ import annotations
-
 import asyncio
 import io
 import json
@@ -80,7 +78,7 @@ class ForgetfulServer:
         run = await self.send("MODIFIED", int(what.name.removeprefix("run-")), written)
         return Response(200, run) if self.write_status == 200 else status(self.write_status)
 
-    async def stream(self, call: Call) -> AsyncGenerator[bytes, None]:
+    async def stream(self, call: Call) -> AsyncGenerator[bytes]:
         """See `Transport`."""
         yield b""
         events = self._events[target(call).plural]

@@ -4,8 +4,6 @@ Arguments: the name of the headless Service, its port, the number of replicas, a
 gives up.
 """
 
-from __future__ import annotations
-
 import socket
 import sys
 import time

@@ -1,7 +1,5 @@
 """Generates the Pods and Runs of the measured cluster, as an API server would send them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime

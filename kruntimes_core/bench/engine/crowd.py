@@ -1,7 +1,5 @@
 """Builds crowds: long queues of Runs that wait for a few full Pods, and differ in one respect."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from enum import Enum, auto

@@ -1,7 +1,5 @@
 """Drives an engine on a measured cluster as the scheduler does. Its API server accepts every write."""
 
-from __future__ import annotations
-
 import gc
 import time
 from collections import deque

@@ -4,8 +4,6 @@ These are wall clocks, because reading the processor clock takes longer than mos
 processes is known only for the whole pass, and is reported with it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from functools import wraps

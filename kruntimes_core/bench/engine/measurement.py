@@ -1,7 +1,5 @@
 """Measures workloads one after another, and how their cost grows with the cluster."""
 
-from __future__ import annotations
-
 import platform
 from collections.abc import Iterator, Sequence
 from dataclasses import asdict

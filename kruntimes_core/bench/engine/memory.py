@@ -1,7 +1,5 @@
 """The memory that a known Run and a known Pod take, measured in a separate process."""
 
-from __future__ import annotations
-
 import gc
 import json
 import resource

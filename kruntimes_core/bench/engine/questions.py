@@ -4,8 +4,6 @@ The target is at most 10 ms. A step includes any garbage collection that happens
 twenty times `--waiting` Runs, and `why` is asked about the last of them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 

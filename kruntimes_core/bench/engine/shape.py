@@ -1,7 +1,5 @@
 """How large the cluster is that a decision is measured in."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, fields, replace
 
 

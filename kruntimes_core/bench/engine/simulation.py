@@ -5,8 +5,6 @@ makes that comparison strictest. Ten times the Runs take at most 12 times as lon
 wait. An ended Run takes less than 1,000 bytes.
 """
 
-from __future__ import annotations
-
 import gc
 import tracemalloc
 from collections.abc import Callable, Iterator

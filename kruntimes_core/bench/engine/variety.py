@@ -5,8 +5,6 @@ amounts of memory and the Pods lack slots, whereas with "scarce memory" the Pods
 `CrowdedCluster` describes the case in which the timeouts differ.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 

@@ -4,8 +4,6 @@ Most workloads prepare a cluster, and then repeat a piece of work that leaves th
 build each event before they start the stopwatch, so that decoding is not timed.
 """
 
-from __future__ import annotations
-
 import gc
 from collections import deque
 from collections.abc import Callable, Iterator

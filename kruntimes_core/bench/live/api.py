@@ -1,7 +1,5 @@
 """The bench's API client, which limits the requests in flight and retries them while the server is busy."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import AsyncIterator, Coroutine, Iterable, Mapping

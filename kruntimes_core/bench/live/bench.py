@@ -1,7 +1,5 @@
 """Runs a live bench: connects, creates the Pods, measures the rounds, and cleans up however it ends."""
 
-from __future__ import annotations
-
 import gc
 import os
 import secrets

@@ -9,8 +9,6 @@ The patches go to ended Runs that resemble those of the load, in the same namesp
 them, and the same objects serve before, between and after the loads.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import AsyncIterator, Iterator, Sequence

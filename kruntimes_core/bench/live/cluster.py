@@ -1,7 +1,5 @@
 """Creates and deletes a bench's objects. Its Pods and Runs are only in namespaces of its own."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from dataclasses import dataclass

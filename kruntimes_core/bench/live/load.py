@@ -1,7 +1,5 @@
 """The settings of a bench: how many Runs arrive, when, with what background, and how they are measured."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import dataclass, field
 from enum import StrEnum

@@ -3,8 +3,6 @@
 docs/reference/formats.md says what each key means.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Container, Mapping, Sequence
 from dataclasses import asdict, dataclass

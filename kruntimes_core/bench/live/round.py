@@ -1,7 +1,5 @@
 """Runs one round of a load: creates the Runs, and follows them until all are placed or placements stop."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections import Counter

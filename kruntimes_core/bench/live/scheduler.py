@@ -1,7 +1,5 @@
 """Builds the command of the measured scheduler, runs its process, and reads what the process uses."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import json

@@ -1,7 +1,5 @@
 """The bench's own view: every version of its Runs and Pods, as its own watches show them."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Callable, Container, Coroutine, Iterator

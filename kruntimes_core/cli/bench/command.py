@@ -1,7 +1,5 @@
 """The options of `kruntimes bench`. The implementation is imported only when the command runs."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -3,8 +3,6 @@
 The implementation is imported only when the command runs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 

@@ -1,7 +1,5 @@
 """Measures the engine, and prints tables of the figures, the cost of the hooks, and how both grow."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import asdict
 

@@ -1,7 +1,5 @@
 """Measures a scheduler for `kruntimes bench`, and reports the results as tables, JSON or HTML charts."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal
@@ -11,7 +9,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import fields
 from math import floor, log10
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from kruntimes_core import __version__
 from kruntimes_core.bench.live.bench import measure
@@ -30,7 +28,6 @@ from kruntimes_core.output.text import printable
 from kruntimes_core.server.process_setup import stop_on_signals
 from kruntimes_core.server.startup import NO_ELECTION
 
-T = TypeVar("T")
 _FIGURES = ("FIGURE", "MEDIAN", "LOWEST", "HIGHEST")
 _WINDOWS = ("ROUND", "FROM", "TO", "PLACED", "PER SECOND", "P50", "P99")
 _MEBIBYTE = 2**20
@@ -66,7 +63,7 @@ def settings_of(options: Mapping[str, Any]) -> BenchSettings:
     return _build_dataclass(BenchSettings, {**asked, "load": _build_dataclass(BenchLoad, asked)})
 
 
-def _build_dataclass(kind: type[T], values: Mapping[str, Any]) -> T:
+def _build_dataclass[T](kind: type[T], values: Mapping[str, Any]) -> T:
     """Build a dataclass from the values that were given for its fields."""
     names = [field.name for field in fields(kind)]  # type: ignore[arg-type]
     return kind(**{name: values[name] for name in names if values.get(name) is not None})

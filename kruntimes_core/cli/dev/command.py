@@ -1,7 +1,5 @@
 """The options of `kruntimes dev`, which runs a simulated cluster in one process."""
 
-from __future__ import annotations
-
 import click
 
 from kruntimes_core.cli.commands import Exit

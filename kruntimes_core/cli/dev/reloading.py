@@ -1,18 +1,13 @@
 """`kruntimes dev --plugin`: loads a plugin's file again when it is saved."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Sequence
 from concurrent.futures import Future
 from threading import Thread
-from typing import TypeVar
 
 from kruntimes_core.framework.configuration import Configuration, Profiles
 from kruntimes_core.framework.plugin_registry import LoadError, PluginFile, PluginRegistry
 from kruntimes_core.model.messages import InputError
-
-T = TypeVar("T")
 
 POLL_SECONDS = 0.2
 
@@ -93,7 +88,7 @@ class PluginFileWatcher:
         return None
 
 
-def _on_daemon_thread(action: Callable[[], T]) -> asyncio.Future[T]:
+def _on_daemon_thread[T](action: Callable[[], T]) -> asyncio.Future[T]:
     """Run an action on a daemon thread, and return a future for its result.
 
     With `asyncio.to_thread`, Ctrl-C would wait for an import that hangs or has stopped at a breakpoint.

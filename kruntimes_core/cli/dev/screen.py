@@ -4,8 +4,6 @@ The command passes an overview of the cluster to a `Display` at regular interval
 `LivePicture` redraws the Pods and the latest decisions. Otherwise `Lines` prints a line from time to time.
 """
 
-from __future__ import annotations
-
 import io
 import os
 from collections import deque

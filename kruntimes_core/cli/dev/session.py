@@ -4,8 +4,6 @@
 then runs the cluster, submits the Runs, polls the plugin files and updates the display.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import shutil

@@ -3,8 +3,6 @@
 It is the only command that imports the testing kit.
 """
 
-from __future__ import annotations
-
 import shlex
 from collections import Counter
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,5 @@
 """`kruntimes plugins list` shows why a plugin is not called, even where no scheduler would start."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """`kruntimes plugins info`: the hooks, watches, reasons and arguments of a plugin, without building it."""
 
-from __future__ import annotations
-
 import inspect
 import json
 from collections.abc import Iterator, Mapping

@@ -1,7 +1,5 @@
 """`kruntimes plugins new` writes a package from the templates beside this file, with `string.Template`."""
 
-from __future__ import annotations
-
 import builtins
 import re
 import shlex

@@ -1,7 +1,5 @@
 """Resolves `NAME | PATH` to an installed plugin, the plugin in a file, or those in a package's folder."""
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Sequence

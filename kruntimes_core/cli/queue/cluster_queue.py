@@ -1,13 +1,11 @@
 """Gets a cluster's queue or quota from its leader's page, or from a plan on the live objects."""
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Iterator, Mapping, Set
 from dataclasses import dataclass
 from http import HTTPStatus
 from time import sleep
-from typing import ClassVar, Generic, TypeGuard, TypeVar, cast
+from typing import ClassVar, TypeGuard, cast
 
 from kruntimes_core.cli.cluster_access import ClusterAccess, PageError, SchedulerUnreachableError, both_failed
 from kruntimes_core.cli.live_planner import LastWords, LivePlanner
@@ -31,11 +29,10 @@ _POLL_SECONDS = 2.0
 # Poll less often when it is costly: a plan lists all Runs and Pods, and listing Runs visits each one.
 _SLOW_POLL_SECONDS = 15.0
 _MANY_RUNS = 10_000
-_Document = TypeVar("_Document", QueueDocument, QuotaDocument)
 
 
 @dataclass(frozen=True)
-class _Source(ABC, Generic[_Document]):
+class _Source[Document: (QueueDocument, QuotaDocument)](ABC):
     """Reads a document about a namespace, or about all for None, which lists its first `runs` Runs."""
 
     access: ClusterAccess
@@ -46,19 +43,19 @@ class _Source(ABC, Generic[_Document]):
     """See `LivePlanner.planned`."""
 
     @abstractmethod
-    def by_scheduler(self) -> _Document:
+    def by_scheduler(self) -> Document:
         """Ask the leader, and fall back to a plan. Raise `InputError` if both fail."""
 
     @abstractmethod
-    def _of_plan(self, planner: Planner, last_words: LastWords) -> _Document:
+    def _of_plan(self, planner: Planner, last_words: LastWords) -> Document:
         """Return the document of a finished plan."""
 
-    def documents(self, *, live: bool, watch: bool) -> Iterable[_Document]:
+    def documents(self, *, live: bool, watch: bool) -> Iterable[Document]:
         """Return the present document, and with `watch` each changed one. `live` asks for a plan."""
         read = self.by_plan if live or self.planner.is_trial else self.by_scheduler
         return changes(read) if watch else [read()]
 
-    def by_plan(self, unreachable: InputError | None = None) -> _Document:
+    def by_plan(self, unreachable: InputError | None = None) -> Document:
         """Compute the document from a plan with the local plugins, and from the scheduler's last words.
 
         unreachable: see `SetupChoice.for_cluster`.
@@ -88,7 +85,7 @@ class _Source(ABC, Generic[_Document]):
         notes.extend(error.with_place for error in planner.plugin_errors)
         return document
 
-    def _page(self, name: str, version: str, keys: Set[str], query: Mapping[str, str]) -> _Document:
+    def _page(self, name: str, version: str, keys: Set[str], query: Mapping[str, str]) -> Document:
         """Return a page of the leader, or a plan if that page lacks this version and these keys."""
         try:
             document = self.access.get(
@@ -101,9 +98,9 @@ class _Source(ABC, Generic[_Document]):
             return self._fall_back_to_plan(f"the scheduler gave no {name}: {error}", error)
         if problem := wrong_format(document, version, keys):
             return self._fall_back_to_plan(problem)
-        return cast("_Document", document)
+        return cast("Document", document)
 
-    def _fall_back_to_plan(self, problem: str, scheduler_error: Exception | None = None) -> _Document:
+    def _fall_back_to_plan(self, problem: str, scheduler_error: Exception | None = None) -> Document:
         """Compute the document by a plan, and add a note that says why the scheduler did not give it."""
         unreachable = unasked_error() if isinstance(scheduler_error, SchedulerUnreachableError) else None
         try:
@@ -162,7 +159,7 @@ def _placed(planner: Planner) -> set[str | None]:
     return {decision["uid"] for decision in planner.decision_documents() if decision["pod"]}
 
 
-def changes(read: Callable[[], _Document]) -> Iterator[_Document]:
+def changes[Document: (QueueDocument, QuotaDocument)](read: Callable[[], Document]) -> Iterator[Document]:
     """Poll a document, and yield it at once and after each change, while the output has a reader.
 
     Only the first read raises `InputError`. Later failures become notes, so that the watch outlasts an

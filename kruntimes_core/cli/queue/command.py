@@ -3,8 +3,6 @@
 Both ask the leader, or plan on live objects.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 import click

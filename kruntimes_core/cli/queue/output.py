@@ -1,7 +1,5 @@
 """What `kruntimes queue` prints: a summary, a row for each Runtime and reason, and details on request."""
 
-from __future__ import annotations
-
 import shlex
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """What `kruntimes quota` prints: a row for each limit, and on request the Runs that use it or wait for it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import datetime
 

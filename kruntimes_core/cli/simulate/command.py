@@ -1,7 +1,5 @@
 """`kruntimes simulate`: what a configuration would do with a workload."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import chdir, closing
 from dataclasses import replace

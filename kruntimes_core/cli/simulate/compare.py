@@ -4,8 +4,6 @@ The two sides are called A and B. Configurations are simulated first, once for e
 kinds of input are treated alike: the results of A and B are compared figure by figure.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING, NamedTuple
 

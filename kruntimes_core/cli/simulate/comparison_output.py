@@ -1,7 +1,5 @@
 """Formats a comparison as tables of the overall figures, the rows that differ, and the checks."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from kruntimes_core.cli.simulate.limit_table import limit_lines

@@ -1,7 +1,5 @@
 """Writes the result of a simulation as one HTML file with charts."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from functools import partial

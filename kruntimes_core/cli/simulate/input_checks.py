@@ -1,7 +1,5 @@
 """Keeps `--pods-for` from giving a number that depends on what the input lacks, or may mean otherwise."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 
 from kruntimes_core.framework.configuration import Profiles

@@ -1,7 +1,5 @@
 """Formats the peak use of limits, for the tables of `simulate` and `compare` and for the HTML report."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """`--live`, and the options that say which cluster it reads and where it saves its input."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import wraps
 from typing import Any, NamedTuple

@@ -1,7 +1,5 @@
 """The files that a simulation writes, which are checked before it starts."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable, Mapping
 from pathlib import Path

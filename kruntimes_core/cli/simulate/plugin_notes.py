@@ -1,7 +1,5 @@
 """Lines that say with which plugins a workload is simulated."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from kruntimes_core.framework.profile import Profiles

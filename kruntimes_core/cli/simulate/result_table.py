@@ -1,7 +1,5 @@
 """Formats the result of a simulation as tables."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from itertools import groupby
 

@@ -1,7 +1,5 @@
 """Runs simulations for a command, each with new plugin instances, time limits and a progress bar."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import closing, contextmanager
 

@@ -1,7 +1,5 @@
 """The results of `simulate --pods-for` in words, for the terminal and for the HTML report."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from itertools import starmap
 from typing import NamedTuple

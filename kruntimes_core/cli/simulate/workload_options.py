@@ -1,7 +1,5 @@
 """The options that say what to simulate: a trace or a scenario, and its Pods."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from functools import wraps

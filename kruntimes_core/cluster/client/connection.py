@@ -1,7 +1,5 @@
 """Builds the connection to the API server, from a kubeconfig or inside a Pod, and tests that it works."""
 
-from __future__ import annotations
-
 import asyncio
 import ssl
 from collections.abc import Mapping

@@ -13,8 +13,6 @@ has three rules against that:
   succeeds is used (`_wrap_create_connection`).
 """
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import socket

@@ -1,7 +1,5 @@
 """The credentials of a ServiceAccount or a kubeconfig, and their rotation."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import os
@@ -51,7 +49,7 @@ class TokenFile:
     def _read(self) -> str:
         try:
             return read_regular_file(self._path).decode("utf-8-sig").strip()
-        except (OSError, ValueError, InputError):
+        except OSError, ValueError, InputError:
             return ""
 
 

@@ -1,7 +1,5 @@
 """API errors: the Status of a refusal, and the kinds of failure that callers deal with differently."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, replace

@@ -3,8 +3,6 @@
 The official client's provider hides the program's prompts, passes no cluster, and never stops the program.
 """
 
-from __future__ import annotations
-
 import base64
 import json
 import os
@@ -111,6 +109,6 @@ def _parse_login(output: bytes, version: str) -> Login:
             and (expires is None or expires.tzinfo)
         ):
             return Login(token.decode(), certificate, key, expires)
-    except (TypeError, KeyError, AttributeError, ValueError):
+    except TypeError, KeyError, AttributeError, ValueError:
         pass
     raise InputError(f"the output of the program is not a valid ExecCredential of {version}")

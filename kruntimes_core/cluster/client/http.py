@@ -4,8 +4,6 @@ It does not use the official client's session, which costs three times as much f
 and cannot check the renew deadline in the step that hands a write's bytes to the socket.
 """
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import os
@@ -135,7 +133,7 @@ class HttpTransport:
             raise _transport_error(_without_frames(error), call, sent=sent) from error
         return response
 
-    async def stream(self, call: Call) -> AsyncGenerator[bytes, None]:
+    async def stream(self, call: Call) -> AsyncGenerator[bytes]:
         """Yield the chunks of a response as they arrive. `Transport.stream` describes the errors."""
         headers = dict(call.headers)
         self._streams += 1

@@ -5,8 +5,6 @@ The fast decoder refuses some of it: more than 200 levels of nesting (the server
 UTF-8, and numbers of thousands of digits. Such a text is repaired first.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import re

@@ -3,8 +3,6 @@
 The official client merges them differently, and explains few mistakes. It gets the one context from here.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import stat
@@ -127,7 +125,7 @@ def _file_problem(path: str) -> str | None:
     """Return why a path cannot be a kubeconfig, or None if it can."""
     try:
         mode = os.stat(path).st_mode
-    except (FileNotFoundError, NotADirectoryError, ValueError):
+    except FileNotFoundError, NotADirectoryError, ValueError:
         return "no such file: name a kubeconfig"
     except OSError as error:
         return f"{(error.strerror or '').lower()}: name another"

@@ -1,7 +1,5 @@
 """The fields of a kubeconfig, with the types and the validation that client-go gives them."""
 
-from __future__ import annotations
-
 import base64
 from collections.abc import Mapping
 from typing import Any

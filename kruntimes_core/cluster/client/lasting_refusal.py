@@ -3,8 +3,6 @@
 The two responses are the same, because such a server has not read the Roles yet. Only time tells them apart.
 """
 
-from __future__ import annotations
-
 from kruntimes_core.cluster.client.errors import ApiFailure, FailureKind
 from kruntimes_core.cluster.clock import Clock
 from kruntimes_core.engine.clock import SECOND

@@ -4,8 +4,6 @@ An issuer may accept a refresh token only once, so the next one must be stored i
 kubectl's lock. The official client would drop it, and does not verify the issuer's certificate.
 """
 
-from __future__ import annotations
-
 import base64
 import json
 import os
@@ -50,6 +48,6 @@ def _stored_login(context: Context, now: datetime) -> Login | None:
         _, claims, _ = token.split(".")
         seconds = json.loads(base64.urlsafe_b64decode(f"{claims}==")).get("exp", 0)
         expires = datetime.fromtimestamp(seconds, UTC) - _EARLY
-    except (ValueError, TypeError, AttributeError, OverflowError, OSError):
+    except ValueError, TypeError, AttributeError, OverflowError, OSError:
         raise InputError("auth-provider oidc: the id-token is not a valid JWT: log in again") from None
     return Login(token, expires=expires) if now < expires else None

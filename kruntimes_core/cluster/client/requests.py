@@ -1,7 +1,5 @@
 """Single requests whose failures are reported as `ApiFailure`."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime

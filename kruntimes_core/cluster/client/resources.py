@@ -1,7 +1,5 @@
 """The resources that the scheduler reads and writes, and where the API server serves them."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from kruntimes_core.cluster.client.transport import Query

@@ -1,7 +1,5 @@
 """Retries for callers that read once. The scheduler's reflectors and dispatcher have their own."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator
 from contextlib import aclosing
@@ -54,7 +52,7 @@ class RetryingTransport:
                     return response
             retries += 1
 
-    async def stream(self, call: Call) -> AsyncGenerator[bytes, None]:
+    async def stream(self, call: Call) -> AsyncGenerator[bytes]:
         """Yield the chunks of a response. Only a request that was refused with a Retry-After is repeated."""
         for retries in range(_RETRIES + 1):
             try:

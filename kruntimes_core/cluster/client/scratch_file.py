@@ -1,7 +1,5 @@
 """A temporary file for secrets."""
 
-from __future__ import annotations
-
 import os
 import tempfile
 from collections.abc import Iterator

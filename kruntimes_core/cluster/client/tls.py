@@ -1,7 +1,5 @@
 """The TLS context for the API server. It trusts what Go trusts, and follows files that are replaced."""
 
-from __future__ import annotations
-
 import os
 import ssl
 from collections import Counter
@@ -101,7 +99,7 @@ class RotatingTls:
         else:
             context = self._trusting_only(authorities)
         # As in Go: an intermediate CA is an anchor too, and only alternative names count.
-        # `create_default_context` would demand key identifiers from Python 3.13 on.
+        # `create_default_context` would demand key identifiers.
         context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
         context.hostname_checks_common_name = False
         return context

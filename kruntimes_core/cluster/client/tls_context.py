@@ -9,8 +9,6 @@ plugin tells them to. That has three effects, and this module undoes them for ou
   error, and aiohttp connects without verifying the server.
 """
 
-from __future__ import annotations
-
 import ssl
 from _ssl import _SSLContext
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """Requests and responses as plain values, and the protocol of a transport that sends them."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncGenerator, Callable, Mapping
 from dataclasses import dataclass, field
 from typing import Protocol
@@ -81,7 +79,7 @@ class Transport(Protocol):
     async def request(self, call: Call) -> Response:
         """Send the call once and return the response, whatever its status. Raises `TransportError`."""
 
-    def stream(self, call: Call) -> AsyncGenerator[bytes, None]:
+    def stream(self, call: Call) -> AsyncGenerator[bytes]:
         """Yield the chunks of a response as they arrive, until the server ends it. The reader closes them.
 
         The first chunk is empty, and comes as soon as the server has responded with 200. Raises
@@ -102,7 +100,7 @@ class ReadOnlyTransport:
         self._check(call)
         return await self._transport.request(call)
 
-    def stream(self, call: Call) -> AsyncGenerator[bytes, None]:
+    def stream(self, call: Call) -> AsyncGenerator[bytes]:
         """Return the chunks of a plain read. Raises `NotSentError` at once for any other call."""
         self._check(call)
         return self._transport.stream(call)

@@ -1,7 +1,5 @@
 """Explains why the running scheduler chose another Pod, by calling the plugins again."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass, replace

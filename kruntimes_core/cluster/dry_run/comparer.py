@@ -4,8 +4,6 @@ The comparer inspects a Run twice: before the engine handles an event, to judge 
 then, and afterwards, to be sure that the engine accepted the event.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 

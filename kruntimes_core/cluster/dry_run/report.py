@@ -1,7 +1,5 @@
 """Differences between two schedulers, and the report of them: as a document, as metrics and in the log."""
 
-from __future__ import annotations
-
 from collections import Counter, deque
 from collections.abc import Callable, Collection
 from dataclasses import asdict, dataclass, replace

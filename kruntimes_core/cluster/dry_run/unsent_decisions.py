@@ -3,8 +3,6 @@
 They reserve capacity as if they were written, until the running scheduler decides or their time is up.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Take-backs that a dry run does not send. It reports a Run that the running scheduler leaves stranded."""
 
-from __future__ import annotations
-
 from kruntimes_core.cluster.api_dispatcher import NOT_SENT
 from kruntimes_core.cluster.clock import Clock
 from kruntimes_core.cluster.dry_run.report import Difference, DifferenceKind, DryRunReport

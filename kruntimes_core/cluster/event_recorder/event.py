@@ -3,8 +3,6 @@
 docs/reference/metrics-and-events.md lists the reasons.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from datetime import datetime

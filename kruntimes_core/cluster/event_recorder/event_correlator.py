@@ -1,7 +1,5 @@
 """Combines Events into series, tracks namespaces that refuse them, and limits their rate."""
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from dataclasses import dataclass
 

@@ -4,8 +4,6 @@ Runs that wait for a Pod come from the engine, summed up in rows. A failure is t
 condition, because only a failure that repeats is worth an Event.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections import defaultdict
 from collections.abc import Callable

@@ -5,8 +5,6 @@ time from it, as fast as a token bucket allows, and pauses after a failure. `Eve
 which creates the Event or increases the count of an equal one.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections import Counter, deque

@@ -5,8 +5,6 @@ repeats only the `status.message` of a waiting Run: more people may read Events 
 reason for a failed write is passed on as it is.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Decides a request to delete or evict a Pod, and retires the Pod if it may have Runs."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import Collection

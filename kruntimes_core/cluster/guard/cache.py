@@ -1,7 +1,5 @@
 """What the watches have shown the guard: the Runtime Pods, their active Runs, and which Pods are retired."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from datetime import datetime

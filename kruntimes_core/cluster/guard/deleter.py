@@ -4,8 +4,6 @@ The watch of Runs says when to look, and a consistent list has the last word. Th
 Pod has been drained and idle for `QUIET_SECONDS`, because a bind may still be under way.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter, defaultdict
 from collections.abc import Awaitable, Callable, Collection

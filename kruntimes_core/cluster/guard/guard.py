@@ -1,7 +1,5 @@
 """Creates and connects the parts of the guard, and has its health checks and metrics."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence

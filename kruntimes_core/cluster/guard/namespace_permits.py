@@ -1,7 +1,5 @@
 """Limits the guard's requests in each namespace, so that those which hang in one leave connections free."""
 
-from __future__ import annotations
-
 import asyncio
 from weakref import WeakValueDictionary
 

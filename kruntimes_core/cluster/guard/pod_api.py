@@ -1,7 +1,5 @@
 """The guard's API calls. Each write is guarded by the version of the Pod from which it was decided."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from contextlib import contextmanager

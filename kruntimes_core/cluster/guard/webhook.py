@@ -8,8 +8,6 @@ The secret and the certificate are read from their files whenever they are neede
 restart.
 """
 
-from __future__ import annotations
-
 import re
 import secrets
 import ssl

@@ -3,8 +3,6 @@
 This happens only after a list or a watch was refused, so a resource that is served as `v1` costs no request.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any

@@ -1,7 +1,5 @@
 """Resource event handlers, each of which turns the API objects of one resource into events of the engine."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial

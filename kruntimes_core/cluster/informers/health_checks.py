@@ -1,7 +1,5 @@
 """The health checks of reflectors, which the scheduler and the guard share."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from kruntimes_core.cluster.informers.event_handler import WITHOUT_OPTIONAL

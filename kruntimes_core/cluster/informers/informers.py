@@ -1,7 +1,5 @@
 """The reflectors of one process as a whole: which of them are needed, and how a new leader updates them."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Coroutine, Sequence
 from itertools import accumulate

@@ -5,8 +5,6 @@ step of the loop takes seconds on a small share of a CPU. A renewal of the Lease
 would miss its deadline.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator
 from contextlib import aclosing, asynccontextmanager
@@ -39,7 +37,7 @@ class PacedTransport:
         async with self._permit():
             return await self._transport.request(call)
 
-    async def stream(self, call: Call) -> AsyncGenerator[bytes, None]:
+    async def stream(self, call: Call) -> AsyncGenerator[bytes]:
         """Wait for a permit, and yield the chunks of the response as `Transport.stream` does."""
         async with aclosing(self._transport.stream(call)) as chunks:
             async with self._permit():

@@ -1,7 +1,5 @@
 """What the log, the probes, the pages and the commands say about a paused namespace."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import Enum, auto
 

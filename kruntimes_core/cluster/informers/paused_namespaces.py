@@ -1,7 +1,5 @@
 """Decides which namespaces are paused, and tells a failure of one from an outage of the whole API server."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from math import inf
 

@@ -4,8 +4,6 @@ They are separate from the scheduler's own informers: once one of them has worke
 the scheduler is ready, alive or fit to lead.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 

@@ -1,7 +1,5 @@
 """The status of a reflector, which health checks and metrics read. Each change of it is logged once."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from kruntimes_core.cluster.client.errors import ApiFailure, FailureKind

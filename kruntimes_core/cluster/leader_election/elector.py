@@ -19,8 +19,6 @@ The leader keeps leading through an outage that is shorter than the renew deadli
 for a write's timeout and a retry period. After a longer outage it may take its own Lease again at once.
 """
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import dataclass
 from math import ceil

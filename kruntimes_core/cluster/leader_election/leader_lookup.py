@@ -1,7 +1,5 @@
 """Finds a leader from outside: a Lease gives its Pod, whose arguments give its debug port and namespaces."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass

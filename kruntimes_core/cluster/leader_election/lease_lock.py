@@ -1,7 +1,5 @@
 """The Lease as a lock: its record, the requests that read and write it, and when another may take it over."""
 
-from __future__ import annotations
-
 import json
 import socket
 from collections import Counter
@@ -324,5 +322,5 @@ def lease_namespace(
 def _read(path: Path) -> str | None:
     try:
         return path.read_text(encoding="utf-8").strip() or None
-    except (OSError, UnicodeDecodeError):
+    except OSError, UnicodeDecodeError:
         return None

@@ -1,7 +1,5 @@
 """Which scheduler decides: the protocols between a leadership and the scheduler that it calls back."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from dataclasses import dataclass

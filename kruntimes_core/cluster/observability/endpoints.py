@@ -1,7 +1,5 @@
 """Health checks, metrics and debug pages, served over HTTP."""
 
-from __future__ import annotations
-
 import errno
 import re
 from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping, Sequence
@@ -59,7 +57,7 @@ def _line(check: HealthCheck, names: bool) -> str:
 
 
 Checks = Callable[[], Sequence[HealthCheck]]
-PageContent = tuple[str | AsyncGenerator[str, None], str]
+PageContent = tuple[str | AsyncGenerator[str], str]
 """A text, whole or in pieces that are sent as they come, and its media type."""
 Page = Callable[[Mapping[str, str]], PageContent | Awaitable[PageContent]]
 """A debug page: from a query to its content. It may raise `PageError`; any other `InputError` is a 400."""
@@ -274,7 +272,7 @@ def _page_handler(page: Page) -> RequestFunction:
 
 
 async def _streamed(
-    request: web.BaseRequest, pieces: AsyncGenerator[str, None], content_type: str
+    request: web.BaseRequest, pieces: AsyncGenerator[str], content_type: str
 ) -> web.StreamResponse:
     """Send each piece before the next is made, so that a client that stops reading stops the work."""
     response = web.StreamResponse(

@@ -4,8 +4,6 @@ aiohttp speaks HTTP. This module keeps a port scanner, a broken client or a scra
 taking the descriptors, the processor or the log of a scheduler.
 """
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import logging

@@ -3,8 +3,6 @@
 It does not use the process-wide loggers of `logging`, so two schedulers in one process do not mix.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import logging

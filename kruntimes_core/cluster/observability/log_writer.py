@@ -3,8 +3,6 @@
 A stalled pipe, a full disk or a closed standard error may delay or lose lines, but never stops the scheduler.
 """
 
-from __future__ import annotations
-
 import os
 import select
 from contextlib import suppress
@@ -31,7 +29,7 @@ class StreamWriter:
         try:
             self._stream.write(line)
             self._stream.flush()
-        except (OSError, ValueError):  # ValueError: it was closed
+        except OSError, ValueError:  # ValueError: it was closed
             self.lost += 1
             return False
         return True

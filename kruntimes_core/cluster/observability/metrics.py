@@ -1,12 +1,9 @@
 """All metrics of one scheduler, in a registry of its own. Only the label `runtime` has a user's value."""
 
-from __future__ import annotations
-
 import platform
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from enum import StrEnum
-from typing import TypeVar
 
 from prometheus_client import CollectorRegistry, Histogram, ProcessCollector, generate_latest
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, InfoMetricFamily, Metric
@@ -53,7 +50,6 @@ Encoder = Callable[[Collector], bytes]
 Labels = tuple[str, ...]
 Samples = Mapping[Labels, float]
 _NO_FAILURES: Samples = {(reason,): 0.0 for reason in (*[invalid.value for invalid in InvalidReason], OTHER)}
-_Name = TypeVar("_Name", bound=StrEnum)
 
 
 class Metrics(Collector):
@@ -344,6 +340,6 @@ def _filled(family: CounterMetricFamily | GaugeMetricFamily, samples: Samples) -
     return family
 
 
-def _enum_samples(names: Iterable[_Name], counts: Mapping[_Name, int]) -> Samples:
+def _enum_samples[Name: StrEnum](names: Iterable[Name], counts: Mapping[Name, int]) -> Samples:
     """Return a sample for each member of an enum, with 0 for those that were never counted."""
     return {(name.value,): counts.get(name, 0) for name in names}

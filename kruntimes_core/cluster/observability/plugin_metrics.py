@@ -4,8 +4,6 @@ The library puts them into its default registry, as one collector for each metri
 a plugin's code, so it never happens on the event loop, and a collector that fails affects no other.
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 import time

@@ -19,8 +19,6 @@ A Pod never gets the marks of both `drain` and `scale`, because each stops at th
 write is guarded by the version that was read.
 """
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 from collections.abc import Callable, Collection
@@ -122,7 +120,7 @@ class Drainer:
             effects = await self._until_empty(timeout_seconds, with_change=change is not None)
             if change is not None and effects is not None:
                 await self._make_change(change, timeout_seconds, effects)
-        except (Exception, asyncio.CancelledError):
+        except Exception, asyncio.CancelledError:
             await undo_until(self._deadline, self._reopen, self._report_drained)
             raise
         if change is not None:

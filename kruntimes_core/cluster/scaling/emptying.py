@@ -1,7 +1,5 @@
 """What `scale` and `drain` share: waiting until drained Pods are empty, and reopening them in any case."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
 from math import inf

@@ -1,7 +1,5 @@
 """Refuses a mistyped name of a node, which would otherwise look like a node without Runs."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Sequence
 from difflib import get_close_matches
 

@@ -1,7 +1,5 @@
 """Waits for an API server that fails for a while, so that a command does not leave Pods drained."""
 
-from __future__ import annotations
-
 import asyncio
 from math import inf
 

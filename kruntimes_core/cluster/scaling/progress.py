@@ -1,7 +1,5 @@
 """What `scale` and `drain` tell their user: the lines of progress, and why they stopped."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 
 from kruntimes_core.cluster.drains import the_runs

@@ -6,8 +6,6 @@ neither it nor its Deployment has changed for a while. That wait is longest if t
 not yet reacted to any change of the Runtime.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from math import inf

@@ -1,13 +1,10 @@
 """The API calls of `scale` and `drain`: consistent lists, and writes guarded by the version that was read."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Awaitable, Callable
 from dataclasses import replace
 from functools import partial
-from typing import TypeVar
 
 from kruntimes_core.cluster.client.errors import ApiFailure, FailureKind, in_namespace, refused, status_of
 from kruntimes_core.cluster.client.requests import get_object, send
@@ -35,8 +32,6 @@ from kruntimes_core.model.decode import Decoder
 from kruntimes_core.model.fields import Object, is_subdomain
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.model.pod import RUNTIME_LABEL
-
-T = TypeVar("T")
 
 _CALL_SECONDS = 30.0
 _FRESH_SECONDS = 5.0
@@ -146,7 +141,7 @@ class RuntimeApi:
 
     # Reads
 
-    async def _read(self, read: Callable[[], Awaitable[T]]) -> T:
+    async def _read[T](self, read: Callable[[], Awaitable[T]]) -> T:
         """Return the result of `read`, and repeat the call during an outage that is tolerated."""
         while True:
             try:
@@ -157,7 +152,7 @@ class RuntimeApi:
                 self.outages.end()
                 return result
 
-    async def _list(self, resource: ApiResource, decode: Callable[[Object], T | None]) -> tuple[T, ...]:
+    async def _list[T](self, resource: ApiResource, decode: Callable[[Object], T | None]) -> tuple[T, ...]:
         collection = ResourceCollection(resource=resource, namespace=self.namespace, decode=decode)
         lister = ListerWatcher(self._transport, collection, self._clock)
 

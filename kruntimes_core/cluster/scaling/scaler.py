@@ -37,8 +37,6 @@ The rules cannot cover others who write `replicas` or the annotations, a Pod tha
 last list and the deletion, or a scheduler or ReplicaSet controller that lags by more than the waits.
 """
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 from collections.abc import Iterable, Sequence
@@ -118,7 +116,7 @@ class Scaler:
             stopped = self._progress.timed_out(timeout_seconds)
             await undo_until(self._deadline, self._undo, self._give_up)
             raise stopped from error
-        except (Exception, asyncio.CancelledError):
+        except Exception, asyncio.CancelledError:
             await undo_until(self._deadline, self._undo, self._give_up)
             raise
 

@@ -1,7 +1,5 @@
 """Explains why a Runtime has fewer Pods than `replicas` asks for. More replicas then do not help."""
 
-from __future__ import annotations
-
 from kruntimes_core.cluster.drains import some
 from kruntimes_core.cluster.scaling.state import State
 from kruntimes_core.model.messages import counted

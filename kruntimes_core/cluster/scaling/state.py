@@ -1,7 +1,5 @@
 """What `scale` and `drain` know of Runtimes and Pods, and the annotations that record their progress."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """What is on the Pods, or waits for one of them: Runs and workspaces."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterable
 

@@ -1,7 +1,5 @@
 """Detects harm from the user's command: Runs that lost their Pod, and Runtimes that lose undrained Pods."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 

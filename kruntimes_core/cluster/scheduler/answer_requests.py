@@ -5,14 +5,12 @@ of Runs. The scheduling loop calls `submit_next` for each slice. An answer that 
 goes to the end of the list of those that are due.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import defaultdict
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import partial
-from typing import TypeVar, cast
+from typing import cast
 from weakref import WeakKeyDictionary
 
 from kruntimes_core.cluster.clock import Clock, in_short_slices
@@ -42,7 +40,6 @@ LIMIT_SECONDS = 30.0
 _HURRY_AFTER_TICKS = 10 * SECOND
 """After this long, replays of the queue are given up, so that the rest of the answer is in time."""
 
-_Document = TypeVar("_Document", AnswerDocument, MissingPodsDocument)
 _SliceResult = AnswerDocument | MissingPodsDocument | Exception | None
 """The document once it is complete, an exception of our own code, or None if more slices are needed."""
 
@@ -101,7 +98,9 @@ class AnswerRequests:
         steps = Questions(self._engine).about_in_steps(namespace, name, self._clock.now(), BasisSource.HOST)
         return await in_short_slices(steps, self._clock)
 
-    async def _compute(self, answer: Sliced[_Document], profile: Profile) -> _Document | str | None:
+    async def _compute[Document: (AnswerDocument, MissingPodsDocument)](
+        self, answer: Sliced[Document], profile: Profile
+    ) -> Document | str | None:
         """Compute a document in slices on the plugin worker, and return it.
 
         If the plugins fail or take too long, return a string that says why. If a reload has replaced the
@@ -121,7 +120,7 @@ class AnswerRequests:
         if isinstance(result, Exception):
             raise result
         # `_due` has both kinds of documents, but this one was computed by `answer`.
-        return cast("_Document | str | None", result)
+        return cast("Document | str | None", result)
 
     def _compute_slice(
         self,

@@ -1,7 +1,5 @@
 """The cache comparer, which uses fresh lists to find what the watches have missed. It changes nothing."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Health checks of a scheduler: for its probes, and for the decision whether it should lead."""
 
-from __future__ import annotations
-
 from kruntimes_core.cluster.api_dispatcher import ApiDispatcher
 from kruntimes_core.cluster.clock import loop_time
 from kruntimes_core.cluster.informers.health_checks import followed_checks, watch_checks

@@ -1,7 +1,5 @@
 """Leadership callbacks: a scheduler decides only while it leads, and only once its cache is current."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from kruntimes_core.cluster.api_dispatcher import ApiDispatcher

@@ -4,8 +4,6 @@ A background task counts between placements, and only while somebody reads the r
 again only if its waiting Runs, its profile, the watched objects or the cache of its namespace have changed.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Hashable, Sequence

@@ -5,8 +5,6 @@ the new leader has filled the Pod (see docs/design/leader-election.md), or a Pod
 capacity. The scheduler can prevent neither, so this module detects the result in the lists and watches.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 

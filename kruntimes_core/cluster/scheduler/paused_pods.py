@@ -4,8 +4,6 @@ The Pods are looked at periodically, and not when a pause begins. So a new leade
 began while it was a standby, and an Event is renewed before the API server deletes it.
 """
 
-from __future__ import annotations
-
 import asyncio
 
 from kruntimes_core.cluster.clock import Clock

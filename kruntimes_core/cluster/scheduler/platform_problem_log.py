@@ -1,7 +1,5 @@
 """Logs the Runs that the platform cannot read, in any phase. The platform's own errors do not report them."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """The readiness check `plugin-watches`, which stalls the rollout of a plugin that cannot read its objects."""
 
-from __future__ import annotations
-
 from kruntimes_core.cluster.informers.event_handler import WITHOUT_WATCHED
 from kruntimes_core.cluster.informers.informers import Informers
 from kruntimes_core.cluster.informers.plugin_informers import PluginInformers

@@ -1,7 +1,5 @@
 """The scheduler in a cluster. It creates and connects its parts, and then runs until it is stopped."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping, Sequence
 from dataclasses import replace

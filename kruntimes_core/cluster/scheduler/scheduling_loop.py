@@ -14,8 +14,6 @@ such as the watches and the renewal of the Lease. If nothing is due, it sleeps u
 a timer is due.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter, defaultdict
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Reports each stranded Run that was taken back or failed, with a counter, a log line and an Event."""
 
-from __future__ import annotations
-
 from kruntimes_core.cluster.event_recorder.recorder import EventRecorder
 from kruntimes_core.cluster.observability.log import Log
 from kruntimes_core.cluster.observability.metrics import Metrics

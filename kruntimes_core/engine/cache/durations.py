@@ -1,7 +1,5 @@
 """How long the most recently ended Runs of each Runtime took."""
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Iterable, Sequence
 from datetime import datetime

@@ -1,7 +1,5 @@
 """Heartbeats: how long a Runtime Pod is trusted after its last probe (docs/concepts.md)."""
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from dataclasses import dataclass
 from datetime import datetime

@@ -4,8 +4,6 @@ Only `Cache` changes the store. It is a separate object because the scheduling q
 the queue must exist before the cache that notifies it.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from dataclasses import dataclass, field
 

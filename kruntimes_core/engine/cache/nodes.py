@@ -5,8 +5,6 @@ Pods, and nothing else needs to know about Nodes: cached results for them become
 are woken, and a plan that has chosen one of them checks it again.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass, field

@@ -12,8 +12,6 @@ So a standby and a plan find the same. `engine/run_outcomes.py` reads that statu
 state into the Pod's value, and `framework/runtime/pauses.py` applies it in a plan.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, insort
 from collections import Counter
 from collections.abc import Iterable

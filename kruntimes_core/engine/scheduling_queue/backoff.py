@@ -3,8 +3,6 @@
 Tests: `tests/engine/scheduling_queue/test_retry_delay.py`.
 """
 
-from __future__ import annotations
-
 from kruntimes_core.engine.clock import EngineClock, ticks
 from kruntimes_core.engine.runs import RunEntry
 

@@ -3,8 +3,6 @@
 Tests: `tests/engine/scheduling_queue/wakeups/test_times.py`.
 """
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import Protocol
 

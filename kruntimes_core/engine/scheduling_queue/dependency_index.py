@@ -3,8 +3,6 @@
 Tests: `tests/engine/scheduling_queue/wakeups/test_what_stays_asleep.py`.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator
 from typing import Any

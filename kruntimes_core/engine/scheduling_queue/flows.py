@@ -6,8 +6,6 @@ A *flow* consists of the Runs of one group that have the same values of the plug
 Tests: `tests/engine/scheduling_queue/test_flows.py`.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, insort
 from itertools import count
 

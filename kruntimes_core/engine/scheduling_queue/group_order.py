@@ -3,8 +3,6 @@
 Tests: `tests/engine/scheduling_queue/holds_and_shares/test_charges.py`.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Iterator
 from operator import attrgetter

@@ -3,8 +3,6 @@
 Tests: `tests/engine/scheduling_queue/holds_and_shares/test_placed_holders.py`.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from kruntimes_core.engine.clock import EngineClock, Timers

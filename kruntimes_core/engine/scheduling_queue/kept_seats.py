@@ -9,8 +9,6 @@ doubles each time, so that it outgrows any gap between two ends.
 Tests: `tests/engine/scheduling_queue/seats/test_urgent_runs.py`.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, insort
 from collections.abc import Callable, Set
 from itertools import count

@@ -6,8 +6,6 @@ A Runtime shares no Pods with another, and has one profile. A lane knows neither
 Tests: `tests/engine/busy/test_turns.py`.
 """
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from dataclasses import dataclass, field
 

@@ -7,16 +7,12 @@ items, a search looks at about 50 blocks and 50 items.
 Tests: `tests/engine/scheduling_queue/test_need_index.py`.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Callable, Hashable, Iterator, Sequence
 from dataclasses import dataclass
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from kruntimes_core.model.need import Need
-
-T = TypeVar("T", bound=Hashable)
 
 _LARGEST_BLOCK = 64
 
@@ -40,7 +36,7 @@ def least(needs: Sequence[Need]) -> Need:
 
 
 @dataclass(slots=True, eq=False)
-class _Block(Generic[T]):
+class _Block[T: Hashable]:
     keys: list[Any]
     items: list[T]
     needs: list[Need]
@@ -53,7 +49,7 @@ class _Block(Generic[T]):
         return self.known_least
 
 
-class NeedIndex(Generic[T]):
+class NeedIndex[T: Hashable]:
     """Items in the order of their keys, each with a need. Do not change the index during a search."""
 
     __slots__ = ("_block_of", "_blocks")

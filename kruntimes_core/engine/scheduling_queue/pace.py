@@ -5,8 +5,6 @@ The engine only keeps this record. `explanation/expected_start.py` turns it into
 Tests: `tests/engine/scheduling_queue/test_pace.py`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable
 from dataclasses import dataclass
 

@@ -7,8 +7,6 @@ group if a plugin orders groups. Recording takes constant time, and keys are com
 Tests: `tests/explanation/test_later_runs_first.py`.
 """
 
-from __future__ import annotations
-
 from itertools import pairwise
 from typing import NamedTuple
 

@@ -6,8 +6,6 @@ A *bucket* contains the Runs of one Runtime that have the same state, the same n
 Tests: `tests/engine/test_pending_runs.py`.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Collection, Hashable
 from dataclasses import dataclass, field

@@ -3,8 +3,6 @@
 Tests: `tests/engine/scheduling_queue/test_queue_key.py`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from datetime import datetime
 from itertools import starmap

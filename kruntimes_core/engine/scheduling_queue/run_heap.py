@@ -3,8 +3,6 @@
 Tests: `tests/engine/scheduling_queue/test_stale_entries.py`.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple

@@ -22,8 +22,6 @@ All times come from the arbiter. Where plans take no time, as in a simulation, n
 Tests: `tests/engine/busy/test_scan.py`.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import dataclass, field
 from math import inf

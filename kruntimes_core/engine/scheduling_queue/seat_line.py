@@ -9,8 +9,6 @@ unknown, so such a claimant is ready whenever the sum differs from the one that 
 Tests: `tests/engine/scheduling_queue/seats/test_seats.py`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Set
 from dataclasses import dataclass
 from itertools import islice

@@ -3,8 +3,6 @@
 Tests: `tests/engine/scheduling_queue/seats/test_seats.py`.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Iterable, Iterator
 from typing import Any, NamedTuple

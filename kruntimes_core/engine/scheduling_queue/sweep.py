@@ -14,8 +14,6 @@ and on no index, because the sweep must recover from a defect in those.
 Tests: `tests/engine/scheduling_queue/wakeups/test_sweep_of_long_queue.py`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from datetime import datetime
 from fractions import Fraction

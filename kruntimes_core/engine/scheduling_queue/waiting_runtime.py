@@ -3,8 +3,6 @@
 Tests: `tests/engine/scheduling_queue/wakeups/test_capacity_offer_steps.py`.
 """
 
-from __future__ import annotations
-
 from kruntimes_core.engine.counters import WakeupSource
 from kruntimes_core.engine.current_profiles import ProfileDependencies
 from kruntimes_core.engine.runs import RunEntry

@@ -1,7 +1,5 @@
 """Decodes the body of a write, or the result of a patch, into an object of its resource."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping
 from typing import Any

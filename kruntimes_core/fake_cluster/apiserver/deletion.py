@@ -4,8 +4,6 @@ A deletion has two steps. `with_mark` sets the object's `deletionTimestamp` and 
 removes the object as soon as `is_over` is true, which may be after a later request.
 """
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta
 
 from kruntimes_core.fake_cluster.apiserver.errors import conflict

@@ -3,8 +3,6 @@
 The JSON of a stored object is cached with the object, so that it is encoded once for all clients.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass

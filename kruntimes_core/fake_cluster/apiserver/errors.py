@@ -3,8 +3,6 @@
 Codes, reasons, paths of fields and types of causes are a kube-apiserver's; the messages are our own.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Cleans and validates the metadata of objects, and sets the fields that only the server may set."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any

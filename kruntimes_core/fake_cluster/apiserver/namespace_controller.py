@@ -3,8 +3,6 @@
 The types and reasons are those of Kubernetes; `kubectl describe namespace` shows them.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Mapping
 from datetime import datetime

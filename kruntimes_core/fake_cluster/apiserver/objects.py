@@ -6,8 +6,6 @@ gives out is the object itself, not a copy: copy it before you change it.
 `spec_of` and `status_of` return a mapping, whatever a client wrote in those fields.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Any
 

@@ -8,8 +8,6 @@ matter to this system. The directives are `$patch: delete|replace|merge`, `$dele
 `$setElementOrder/...` and `$retainKeys`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Describes a request: the verb and object that its path addresses, its options, and its result."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any

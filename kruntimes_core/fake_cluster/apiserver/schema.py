@@ -4,8 +4,6 @@ Only what a CustomResourceDefinition may contain is read; `anyOf` is understood 
 int-or-string form, the only use that a structural schema of ours makes of it.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from copy import deepcopy

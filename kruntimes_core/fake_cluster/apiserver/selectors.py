@@ -3,8 +3,6 @@
 A selector becomes a series of predicates. It selects an object if all of them are true.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping
 
@@ -50,7 +48,7 @@ def _number_comparison(key: str, value: str, *, greater: bool) -> Requirement:
     def requirement(labels: Labels) -> bool:
         try:
             number = int(labels[key])
-        except (KeyError, ValueError):
+        except KeyError, ValueError:
             return False
         return number > limit if greater else number < limit
 

@@ -4,8 +4,6 @@ It does no I/O and reads no clock: the caller passes the time, UIDs and randomne
 call it. It returns the objects of the store themselves, so copy an object before you change it.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace

@@ -3,8 +3,6 @@
 Nothing here knows what an object means. One thread at a time may call it, and it does no I/O.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field

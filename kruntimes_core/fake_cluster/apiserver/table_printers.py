@@ -3,8 +3,6 @@
 Each column has a function that computes its cell from a stored object and the current time.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, replace

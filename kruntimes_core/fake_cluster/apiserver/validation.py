@@ -3,8 +3,6 @@
 Unchanged parts are not validated again, so an update is never refused for fields that it does not touch.
 """
 
-from __future__ import annotations
-
 import base64
 import binascii
 import json
@@ -169,7 +167,7 @@ def _is_date(text: str) -> bool:
 def _is_base64(text: str) -> bool:
     try:
         base64.b64decode(text, validate=True)
-    except (binascii.Error, ValueError):
+    except binascii.Error, ValueError:
         return False
     return text != ""
 

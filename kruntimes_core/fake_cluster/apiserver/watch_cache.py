@@ -4,8 +4,6 @@ A request for a version that has left the history gets a 410. A watch never bloc
 there may be new events, and its owner then polls it. So it works in virtual time as well as in an event loop.
 """
 
-from __future__ import annotations
-
 import base64
 import json
 from collections.abc import Callable, Sequence

@@ -1,7 +1,5 @@
 """The settings of simulated Pods: how long each step takes, and how often Runs fail."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from random import Random
 

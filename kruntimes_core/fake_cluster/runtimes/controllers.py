@@ -4,8 +4,6 @@ Each kind has a `*_stage` function and a `*_step` function. The module `simulati
 used.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import zlib

@@ -1,7 +1,5 @@
 """The objects that the simulation knows, and the result of a rule: the next request and its due time."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable, Iterator, Mapping
 from dataclasses import dataclass
 from datetime import datetime

@@ -11,8 +11,6 @@ Each step takes a Pod object and returns the next one. It changes nothing.
 `tests/data/pod_life.json` has what the real platform gave, and each imitation is compared with it.
 """
 
-from __future__ import annotations
-
 import zlib
 from collections.abc import Mapping
 from datetime import datetime, timedelta

@@ -14,8 +14,6 @@ The scheduler's own steps are in `model.status_patches`: it binds a Run, cancels
 back a Scheduled one whose Pod is gone.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import datetime, timedelta
 from typing import Any

@@ -1,7 +1,5 @@
 """Decides when a simulated Run takes each step of its life. The steps themselves are in `run_life`."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable
 from datetime import datetime
 from functools import partial

@@ -1,7 +1,5 @@
 """Connects the simulation to an API server: it watches the objects, and sends the requests that are due."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Callable

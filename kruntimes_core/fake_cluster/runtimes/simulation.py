@@ -8,8 +8,6 @@ When an object changes, its next request is planned again. When its stage change
 objects that depend on it. Requests wait in a heap by due time, and `take` skips those that were replaced.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Callable, Hashable, Iterable, Iterator
 from functools import partial

@@ -1,7 +1,5 @@
 """Tells a configuration from the values of the Helm chart, which have one in their key `config`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from kruntimes_core.framework.configuration.models import Configuration, Origin, Path, PluginSet

@@ -4,8 +4,6 @@
 decisions even after defaults change or more plugins are installed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any

@@ -1,10 +1,8 @@
 """Reads a configuration file into a `Configuration`, or raises an error that says what to correct."""
 
-from __future__ import annotations
-
 import typing
 from collections.abc import Iterable, Iterator
-from typing import Any, TypeVar
+from typing import Any
 
 import yaml
 from pydantic import ValidationError
@@ -40,8 +38,6 @@ _VALIDATOR_PREFIX = "Value error, "
 _ADVICE = "name a readable configuration file"
 _ARGUMENTS = "arguments"
 _OWN_ERROR_KINDS = frozenset({"list", "mapping"})
-
-S = TypeVar("S", bound=Section)
 
 
 def configuration_from(path: str | None) -> Configuration:
@@ -121,7 +117,7 @@ def _configuration_in(value: object, origin: Origin) -> Configuration:
     return configuration
 
 
-def load_section(model: type[S], origin: Origin, api_version: str) -> S:
+def load_section[S: Section](model: type[S], origin: Origin, api_version: str) -> S:
     """Parse the file's only YAML document as `model`, whose format has the version `api_version`.
 
     Raises `YamlError` or `ConfigurationError`, as `load_configuration` does.
@@ -137,7 +133,7 @@ def _check_version(value: object, origin: Origin, api_version: str) -> None:
         raise origin.error(("apiVersion",), version_problem)
 
 
-def _validated(model: type[S], value: object, origin: Origin) -> S:
+def _validated[S: Section](model: type[S], value: object, origin: Origin) -> S:
     try:
         return model.model_validate({} if value is None else value, by_alias=True, by_name=False)
     except ValidationError as error:

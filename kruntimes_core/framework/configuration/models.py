@@ -3,8 +3,6 @@
 The models define what each field accepts, and its default. `kruntimes config schema` prints them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import Annotated, Any, Literal

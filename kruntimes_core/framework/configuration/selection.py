@@ -4,8 +4,6 @@ The order is that of `SUPPLIED`, of the `enabled` list, of the inherited plugins
 With `disabled: ["*"]`, the `enabled` list comes first. The order of installation never matters.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any

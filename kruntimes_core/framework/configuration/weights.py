@@ -4,8 +4,6 @@ LeastLoaded scores by rank, so its points span 0 to 100 however little the loads
 it would outweigh a scorer that somebody added in order to decide.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 

@@ -7,8 +7,6 @@ A plugin may import a bundled package to subclass its plugin, whether or not tha
 `kruntimes_core/__init__.py` gives Python a finder, which calls `bundled_spec` if no other finds the package.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator, Sequence
 from dataclasses import replace

@@ -5,8 +5,6 @@ metric could therefore not run twice in a process, as a plugin file does in `dev
 module does whose import failed before a reload.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager

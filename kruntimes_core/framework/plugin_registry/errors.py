@@ -1,7 +1,5 @@
 """The errors for a plugin that cannot be loaded. Each is one line with its owner, version and cause."""
 
-from __future__ import annotations
-
 import inspect
 import traceback
 from collections.abc import Callable, Iterator
@@ -75,7 +73,7 @@ def plugin_code(
     """
     try:
         yield
-    except (InvalidPlugin, KeyboardInterrupt, passes):
+    except InvalidPlugin, KeyboardInterrupt, passes:
         raise
     except BaseException as error:
         if isinstance(error, ImportError):

@@ -5,8 +5,6 @@ chain of `__init__.py` leads to. If that name belongs to another module, a priva
 `queue.py` does not hide Python's own module.
 """
 
-from __future__ import annotations
-
 import hashlib
 import os
 import sys

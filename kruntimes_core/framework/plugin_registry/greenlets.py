@@ -1,7 +1,5 @@
 """Detects that gevent or eventlet has replaced Python's threads, which the scheduler cannot undo."""
 
-from __future__ import annotations
-
 # This reference stays valid when ddtrace removes the module from `sys.modules`.
 import _thread
 import inspect

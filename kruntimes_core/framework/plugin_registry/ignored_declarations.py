@@ -1,7 +1,5 @@
 """Refuses an attribute that was meant as a declaration, but that the scheduler would ignore."""
 
-from __future__ import annotations
-
 import ast
 import inspect
 from collections.abc import Iterator, Mapping

@@ -3,8 +3,6 @@
 Such a warning would be printed for a file that never runs, and `-W error` would make it a `SyntaxError`.
 """
 
-from __future__ import annotations
-
 import ast
 import warnings
 

@@ -4,8 +4,6 @@ As with an entry point, the plugin's name is known before any of its code runs, 
 can be reported with that name.
 """
 
-from __future__ import annotations
-
 import ast
 import hashlib
 import os

@@ -3,8 +3,6 @@
 A rule that took such a name for something else would get wrong advice from `why`, or set off an alert.
 """
 
-from __future__ import annotations
-
 from kruntimes_core.framework.plugin_registry.checks import CAPACITY, Declaration
 from kruntimes_core.framework.plugin_registry.errors import InvalidPlugin
 from kruntimes_core.framework.supplied_plugins import REASON_OWNERS

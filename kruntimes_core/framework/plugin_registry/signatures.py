@@ -1,34 +1,20 @@
 """Reads the parameters and annotations of a plugin's code, which may import a type only for type checkers.
 
-Before Python 3.14, such an annotation is a string. Since then, it is evaluated when something reads it, so
-even `inspect.signature` raises `NameError` unless it is told to keep unknown names as forward references.
+Python evaluates an annotation when something reads it, so even `inspect.signature` raises `NameError` unless
+it is told to keep unknown names as forward references.
 """
-
-from __future__ import annotations
 
 import inspect
 import sys
 import typing
+from annotationlib import Format, get_annotations
 from collections.abc import Callable
 from typing import Any
-
-if sys.version_info >= (3, 14):
-    from annotationlib import Format
-
-    def _signature(function: Callable[..., Any]) -> inspect.Signature:
-        return inspect.signature(function, annotation_format=Format.FORWARDREF)
-
-    def _annotations(owner: Any) -> dict[str, Any]:
-        return inspect.get_annotations(owner, format=Format.FORWARDREF)
-
-else:
-    _signature = inspect.signature
-    _annotations = inspect.get_annotations
 
 
 def parameters_of(function: Callable[..., Any]) -> list[inspect.Parameter]:
     """Return the parameters of a function. Raises `TypeError` or `ValueError` if it has no signature."""
-    return list(_signature(function).parameters.values())
+    return list(inspect.signature(function, annotation_format=Format.FORWARDREF).parameters.values())
 
 
 def field_types(kind: type) -> dict[str, Any]:
@@ -46,10 +32,10 @@ def field_types(kind: type) -> dict[str, Any]:
 def _evaluated(owner: Any, namespace: dict[str, Any]) -> dict[str, Any]:
     """Evaluate each annotation by itself, because `get_type_hints` returns none if one of them fails."""
     evaluated: dict[str, Any] = {}
-    for name, annotation in _annotations(owner).items():
+    for name, annotation in get_annotations(owner, format=Format.FORWARDREF).items():
         holder = type("Holder", (), {"__annotations__": {name: annotation}})
         try:
             evaluated |= typing.get_type_hints(holder, namespace, {}, include_extras=True)
-        except (NameError, AttributeError, ImportError, TypeError, SyntaxError, ValueError):
+        except NameError, AttributeError, ImportError, TypeError, SyntaxError, ValueError:
             continue
     return evaluated

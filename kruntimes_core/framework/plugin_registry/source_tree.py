@@ -1,7 +1,5 @@
 """Presents the source folder of a Python package as a distribution, without building or installing it."""
 
-from __future__ import annotations
-
 import os
 import re
 import tomllib

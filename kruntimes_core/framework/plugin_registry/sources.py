@@ -1,7 +1,5 @@
 """Finds and parses a plugin's source: its module, and what that imports from its package or folder."""
 
-from __future__ import annotations
-
 import ast
 import linecache
 import os
@@ -44,7 +42,7 @@ def syntax_tree(module: ModuleType | None) -> ast.Module:
     linecache.checkcache(file)
     try:
         return parse_quietly("".join(linecache.getlines(file, attributes)))
-    except (SyntaxError, ValueError):  # it is compiled, or was edited since its import
+    except SyntaxError, ValueError:  # it is compiled, or was edited since its import
         return ast.parse("")
 
 

@@ -1,7 +1,5 @@
 """Records which annotations `queue_key` reads, so that only a change of those gives a Run a new key."""
 
-from __future__ import annotations
-
 from kruntimes_core.framework.runtime.run_reads import RecordingRun, RunReads
 from kruntimes_core.model.frozen import FrozenMap
 from kruntimes_core.model.metadata import CutAnnotations

@@ -1,7 +1,5 @@
 """Computes what only an explanation needs: the verdict and the scores of every Pod."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Set
 from functools import cached_property
 

@@ -6,8 +6,6 @@ filters think of a full Pod. Here they are called with *idle* copies of the Pods
 A set of Pods is an int with one bit for each Pod (see `pod_set.py`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Container
 from dataclasses import dataclass, field, replace
 from typing import Any

@@ -4,8 +4,6 @@ The scheduler may get a new Run before the plugin's watch does. Such a lookup wo
 rule would let the Run pass.
 """
 
-from __future__ import annotations
-
 from kruntimes_core.framework.profile import ActivePlugin
 from kruntimes_core.model.kept_values import KeptValues
 from kruntimes_core.model.run import Run

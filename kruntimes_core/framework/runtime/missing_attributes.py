@@ -1,7 +1,5 @@
 """Explains a missing attribute of a hook's argument, or a wrong call of a usage, in the terms of the API."""
 
-from __future__ import annotations
-
 from abc import ABCMeta
 from typing import NamedTuple
 

@@ -6,8 +6,6 @@ decides which Pods rest or are paused, in `engine/cache/pauses.py`.
 A set of Pods is an int with one bit for each Pod (see `pod_set.py`).
 """
 
-from __future__ import annotations
-
 from kruntimes_core.framework.hook_results import Reject
 from kruntimes_core.framework.runtime.idle_pods import IdlePods
 from kruntimes_core.framework.runtime.result_cache import PlanInputs

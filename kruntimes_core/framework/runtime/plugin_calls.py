@@ -9,8 +9,6 @@ compares or prints it. So the `check_` functions convert results to plain types 
 they use `str.__str__(value)`, which gives a plain `str` without calling any method of the subclass.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import traceback
@@ -334,7 +332,7 @@ def _plain_scores(plugin: ActivePlugin, hook: str, values: list[Any], verb: str,
     for value in values:
         try:
             scores.append(whole("a score", value, 0, MAX_SCORE))
-        except (TypeError, ValueError):
+        except TypeError, ValueError:
             if hook == "score" and _is_fractional(value):
                 advice += ", or add a `normalize` hook that turns the scores into such ints"
             raise InvalidResultError(

@@ -1,7 +1,5 @@
 """The warnings about a plugin's mistakes that show only when its hooks are called."""
 
-from __future__ import annotations
-
 import logging
 
 OUTSIDE_DATA = (

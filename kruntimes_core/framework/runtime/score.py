@@ -13,8 +13,6 @@ each `normalize` is known to keep the best raw score best:
 To recognize these cases quickly, `CachedScores` groups the Pods into levels, one for each raw score.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, insort
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import repeat

@@ -1,7 +1,5 @@
 """Refuses the results of `prefilter` that cannot work as a state."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from dataclasses import fields, is_dataclass
 from itertools import count, cycle

@@ -9,8 +9,6 @@ compared by its own `==` if it defines that and a hash. Anything else, such as a
 that equals no other. `StateKey` wraps such a key for the caches, which also need its size.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Hashable, Iterable
 from dataclasses import fields, is_dataclass
 from datetime import date, datetime, time, timedelta, timezone
@@ -118,7 +116,7 @@ class _Declared:
 
 def share_key(state: Any) -> Hashable:
     """Return a key that is equal for two states only if Runs with these states may share results."""
-    kind = type(state)
+    kind: Any = type(state)
     if kind in _PLAIN or kind in _MODEL_VALUES:
         return (kind, state)
     if isinstance(state, tuple) or kind is FrozenList:
@@ -139,7 +137,7 @@ def share_key(state: Any) -> Hashable:
             return (kind, state.name)
         # A combination of flags, or a member that `_missing_` created, may have no name or another member's.
         return (kind, share_key(state.value))
-    if is_dataclass(kind) and _by_value(kind):
+    if is_dataclass(type(state)) and _by_value(kind):
         return (kind, tuple([share_key(getattr(state, part.name)) for part in fields(state)]))
     return _declared(state)
 
@@ -210,7 +208,7 @@ def _by_value(kind: type) -> bool:
 
 def _declared(state: Any) -> Hashable:
     """Return a key that uses the state's own equality and hash, or an `Unshared` if it lacks either."""
-    kind = type(state)
+    kind: Any = type(state)
     own_hash = getattr(kind, "__hash__", None)
     own_equality = getattr(kind, "__eq__", None)
     if own_hash in (None, object.__hash__) or own_equality is object.__eq__:

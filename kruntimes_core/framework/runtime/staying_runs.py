@@ -9,8 +9,6 @@ kind: one with each Pod's last Run that stays, and one with its first Run that d
 the ends of these lists, and examines a Pod again only if one of these Runs has changed sides.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, insort
 from collections.abc import Mapping
 from datetime import datetime, timedelta

@@ -1,7 +1,5 @@
 """Counts the Pods that have equal results, for an explanation that shows each result only once."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Hashable, Sequence
 from typing import NamedTuple

@@ -8,8 +8,6 @@ Node. Otherwise it is replaced with a rejection. The test is recorded like the f
 Node's arrival invalidates the cached rejection and wakes the Run.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

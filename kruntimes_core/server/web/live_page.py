@@ -4,8 +4,6 @@ The event loop only collects immutable values from the scheduler. A separate thr
 them, so that the loop can go on placing Runs.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator, Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
@@ -69,7 +67,7 @@ class LivePage:
     def _events(self, view_class: type[View], query: Mapping[str, str]) -> PageContent:
         return self._updates(view_class(self._scheduler, query)), "text/event-stream"
 
-    async def _updates(self, view: View) -> AsyncGenerator[str, None]:
+    async def _updates(self, view: View) -> AsyncGenerator[str]:
         """Yield the view as a server-sent event at regular intervals, until the scheduler stops."""
         self.viewers += 1
         try:

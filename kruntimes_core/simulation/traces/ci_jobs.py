@@ -1,7 +1,5 @@
 """Finds the rows of a CI system's export that are not Runs: jobs that never ran, wait, or still run."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 

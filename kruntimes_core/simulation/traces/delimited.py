@@ -5,8 +5,6 @@ spelled. Then each column is converted, and the columns are joined into Runs. Wh
 becomes a note for the user.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -14,7 +12,6 @@ from datetime import timedelta
 from functools import cache
 from itertools import compress, islice, repeat
 from math import fsum, inf, isclose
-from typing import TypeVar
 
 from kruntimes_core.model.messages import InputError, counted, plural, quoted
 from kruntimes_core.model.quantity import format_amount
@@ -53,9 +50,6 @@ from kruntimes_core.simulation.traces.timestamps import CellError, has_date, rea
 from kruntimes_core.simulation.traces.trace import NO_DURATION, FirstArrival, Trace, from_zero
 from kruntimes_core.simulation.traces.trace_file import TraceFile
 from kruntimes_core.simulation.workload import LONGEST_SECONDS, Arrival, Pool, RunTemplate
-
-T = TypeVar("T")
-Cell = TypeVar("Cell")
 
 MOST_CELLS = 200_000_000
 _BATCH_ROWS = 256
@@ -128,7 +122,8 @@ class _Table:
         names = [unescaped(name) if name else str(number) for number, name in enumerate(given, 1)]
         real_waits = self._measured.get(REAL_WAIT) or self._spans(REAL_WAIT, None)
         real_pods = self._texts(REAL_POD, None)
-        rows = map(Arrival, times, durations, names, self._templates(pool), timeouts, real_waits, real_pods)
+        columns = (times, durations, names, self._templates(pool), timeouts, real_waits, real_pods)
+        rows = map(Arrival, *columns, strict=True)
         notes = list(dict.fromkeys(self._file.notes))
         return Trace(rows, notes, first, self._doubtful_arrivals)
 
@@ -238,7 +233,7 @@ class _Table:
         if REAL_WAIT not in indexes and indexes[START] != indexes[ARRIVAL]:
             waits = self._between(ARRIVAL, START)
             if durations and self._rows.ci_jobs.may_repeat_jobs:
-                ran = [not repeated for repeated in map(is_repeated, waits, durations)]
+                ran = [not repeated for repeated in map(is_repeated, waits, durations, strict=True)]
                 self._keep_rows(ran, Remark.REPEATED)
                 spans[DURATION] = list(compress(durations, ran))
                 waits = list(compress(waits, ran))
@@ -366,7 +361,7 @@ class _Table:
             durations[row] = inf
         return durations
 
-    def _spans(self, column: str, empty: T) -> Sequence[float | T]:
+    def _spans[T](self, column: str, empty: T) -> Sequence[float | T]:
         """Read a column of time spans in seconds. A row without a value gets `empty`."""
         if column not in self._cells:
             return [empty] * len(self._rows.lines)
@@ -438,6 +433,7 @@ class _Table:
             self._texts(RUNTIME, pool[1]),
             *map(self._amounts, resources),
             *(self._cells[key] for key in keys),
+            strict=True,
         )
 
     def _amounts(self, column: str) -> list[int]:
@@ -480,15 +476,17 @@ class _Table:
             )
         return amounts
 
-    def _texts(self, column: str, empty: T) -> Sequence[str | T]:
+    def _texts[T](self, column: str, empty: T) -> Sequence[str | T]:
         if column not in self._cells:
             return [empty] * len(self._rows.lines)
         return self._convert_column(column, lambda cell: unescaped(cell) or empty)
 
-    def _convert_column(self, column: str, convert: Callable[[str], T]) -> list[T]:
+    def _convert_column[T](self, column: str, convert: Callable[[str], T]) -> list[T]:
         return self._convert_distinct(column, self._cells[column], convert)
 
-    def _convert_distinct(self, column: str, cells: Sequence[Cell], convert: Callable[[Cell], T]) -> list[T]:
+    def _convert_distinct[Cell, T](
+        self, column: str, cells: Sequence[Cell], convert: Callable[[Cell], T]
+    ) -> list[T]:
         """Convert each distinct cell once."""
         values: dict[Cell, T] = {}
         for cell in dict.fromkeys(cells):

@@ -1,7 +1,5 @@
 """Text that a spreadsheet would run as a formula is written behind an apostrophe, and read without it."""
 
-from __future__ import annotations
-
 import re
 
 # The text's own leading apostrophes match too, so that reading removes only what writing added.

@@ -1,7 +1,5 @@
 """The start time in a scenario or in `--start-time`, which is read like the only arrival of a trace."""
 
-from __future__ import annotations
-
 from kruntimes_core.simulation.start_time import StartTime, start_time_at
 from kruntimes_core.simulation.traces.numbers import DecimalMark
 from kruntimes_core.simulation.traces.timestamps import read_times

@@ -4,8 +4,6 @@ Each of the first lines is split with each delimiter, and the split that looks m
 column has a title, which is what the file calls it, and a name, such as `arrival`, which is what we call it.
 """
 
-from __future__ import annotations
-
 import csv
 import re
 import shlex

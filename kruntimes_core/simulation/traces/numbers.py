@@ -1,7 +1,5 @@
 """Numbers in cells, as spreadsheets write them: with a decimal point or comma, and with grouped digits."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Sequence
 from fractions import Fraction

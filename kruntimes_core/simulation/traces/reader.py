@@ -1,7 +1,5 @@
 """Reads a trace in whichever format it has."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from kruntimes_core.model.messages import InputError

@@ -1,7 +1,5 @@
 """What standard error says about the rows of an export that are not jobs which ran to their end."""
 
-from __future__ import annotations
-
 from enum import Enum
 
 RESTORED_SECONDS = 60

@@ -1,7 +1,5 @@
 """Splits a CSV or TSV file into rows, and leaves out the lines that are not Runs."""
 
-from __future__ import annotations
-
 import csv
 from array import array
 from collections import defaultdict

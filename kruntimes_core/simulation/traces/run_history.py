@@ -4,8 +4,6 @@ Runs that cannot be replayed are left out, and durations are estimated for those
 failed before their code started. Notes tell the user about both.
 """
 
-from __future__ import annotations
-
 import re
 from bisect import bisect_right
 from collections import Counter, defaultdict

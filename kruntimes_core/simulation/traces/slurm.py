@@ -1,7 +1,5 @@
 """Reads the requests in the output of Slurm's sacct, and finds the rows that are not finished jobs."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from fractions import Fraction

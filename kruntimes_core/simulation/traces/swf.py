@@ -1,7 +1,5 @@
 """The Standard Workload Format of the Parallel Workloads Archive: a job on each line, as 18 numbers."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from datetime import timedelta

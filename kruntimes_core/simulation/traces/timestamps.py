@@ -1,7 +1,5 @@
 """Timestamps in cells. The whole column decides whether 01/02/2026 begins with the day or the month."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Sequence
 from contextlib import suppress
@@ -116,7 +114,7 @@ def _dates_and_clocks(cells: Sequence[str]) -> tuple[list[str], list[int], bool]
 def _clock(match: re.Match[str]) -> int | None:
     """Return a timestamp's microseconds since its date's midnight in UTC, or None for an invalid hour."""
     _, hour, minute, second, fraction, half, _, sign, hours, minutes = match.groups("0")
-    # ISO 8601 allows 24:00 for the end of a day, and since Python 3.14 the fast way reads it too.
+    # ISO 8601 allows 24:00 for the end of a day, and the fast way reads it too.
     last_hour = 23 if (minute + second + fraction[:6]).strip("0") else 24
     if int(hour) > (12 if match["half"] else last_hour):
         return None

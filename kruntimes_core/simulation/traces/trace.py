@@ -1,7 +1,5 @@
 """A trace that has been read, whatever its format."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from datetime import timedelta
 from math import isnan, nan

@@ -1,7 +1,5 @@
 """Turns the bytes of a trace into lines. It handles gzip, encodings and limits before any row is parsed."""
 
-from __future__ import annotations
-
 import codecs
 import gzip
 import io

@@ -3,8 +3,6 @@
 A unit is always a whole word from one of these tables, so that `mins` is never taken for `m` and `s`.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable
 from fractions import Fraction

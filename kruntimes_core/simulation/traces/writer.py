@@ -1,7 +1,5 @@
 """Writes Runs as CSV that is a trace itself, with further columns for what became of them."""
 
-from __future__ import annotations
-
 import csv
 import os
 import sys
@@ -84,7 +82,7 @@ def write_trace(
     shared = {
         identity: _template_cells(template, resources, keys) for identity, template in templates.items()
     }
-    writer = csv.writer(_LineFeeds(file))
+    writer = csv.writer(file, lineterminator="\n")
     template_titles = [*(REQUEST + name for name in resources), *(LABEL + key for key in keys)]
     last_titles = [REAL_WAIT] if recorded else []
     last_titles += [ARRIVAL_TIMESTAMP] if start_time else []
@@ -102,16 +100,6 @@ def write_trace(
         if recorded:
             row.append(escaped(run.real_pod or ""))
         writer.writerow(row)
-
-
-class _LineFeeds:
-    """Ends each row with LF. Told to do that itself, `csv` of Python 3.11 leaves a cell with CR unquoted."""
-
-    def __init__(self, file: TextIO) -> None:
-        self._file = file
-
-    def write(self, row: str) -> None:
-        self._file.write(row.removesuffix("\r\n") + "\n")
 
 
 def _template_cells(template: RunTemplate, resources: Sequence[str], keys: Sequence[str]) -> list[str]:

@@ -12,8 +12,6 @@ the strings are tried as such names too. `combinations.py` finds the values that
 A `_Variant` says how one Run or Pod differs from the default. `make_cases` combines variants into cases.
 """
 
-from __future__ import annotations
-
 import re
 import sys
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence

@@ -6,8 +6,6 @@ it does, the value stays, and the search goes on with the other keys. It only pr
 nothing.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterator
 from dataclasses import replace

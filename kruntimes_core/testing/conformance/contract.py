@@ -1,7 +1,5 @@
 """`PluginContract`: the checks of `kruntimes plugins check` as a test class, one test for each check."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import closing
 from functools import cache

@@ -6,8 +6,6 @@ the changed Pod, and one for the Pod that is chosen. These Pods are new, so a pl
 is also measured on old ones.
 """
 
-from __future__ import annotations
-
 import dis
 import time
 from collections import Counter
@@ -196,7 +194,8 @@ class _Meter:
             now = case.snapshot.now + situations.YEAR
             capacity = make_pod(capacity=case.run.request).capacity
             pods = [situations.filled(replace(pod, capacity=capacity), now) for pod in snapshot.pods.values()]
-            arguments = situations.holding(case.run, pods, now) | {"durations": situations.MANY_DURATIONS}
+            arguments = situations.holding(case.run, pods, now)
+            arguments["durations"] = situations.MANY_DURATIONS
             self._call("postfilter", snapshot, arguments)
             self.candidates = arguments["candidates"].read
 
@@ -261,7 +260,7 @@ def _check_unused_arguments(trial: Trial) -> None:
         code = code_of(trial.plugin.hooks[hook].function)
         if code is None or name in code.co_cellvars:
             continue
-        # Since Python 3.13 one instruction may load two variables.
+        # One instruction may load two variables.
         used = [
             instruction.argrepr.split(", ")
             for instruction in dis.get_instructions(code)

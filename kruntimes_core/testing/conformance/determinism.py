@@ -5,8 +5,6 @@ So the calls of all cases are repeated on new instances of the plugin: first in 
 threads at once. Each result must equal the one that the first instance gave.
 """
 
-from __future__ import annotations
-
 import pickle
 import sys
 import time
@@ -94,13 +92,10 @@ def check_threads(new_trial: Callable[[CurrentCall], Trial], expected: Sequence[
             trial = thread.call(partial(new_trial, current))
             # If a hook raises now, that is a finding of this check.
             trial = replace(trial, blamed=Check.THREADS)
-            # Python 3.11 refuses `sys.settrace` while another thread is calling it (gh-98257). So set both
-            # trace functions first, one at a time, and never remove them.
             thread.call(partial(_switch_threads_often, trial.own))
             repeat = partial(_repeat_beside_another_thread, trial, ordered)
             jobs.append(partial(thread.call, repeat))
-        # Each job blocks until its plugin thread has finished. The calling thread runs one of the jobs, so
-        # that only one more thread starts: under coverage.py each new thread calls `sys.settrace` too.
+        # Each job blocks until its plugin thread has finished, so one of them needs another thread.
         other_job, own_job = jobs
         executor = stack.enter_context(ThreadPoolExecutor(1))
         other = executor.submit(other_job)

@@ -4,8 +4,6 @@ A habit gets a note only if no change of the API can make it right or refuse it.
 plugin's name. `pod_metadata.py` has one more note.
 """
 
-from __future__ import annotations
-
 import ast
 from collections.abc import Sequence, Set
 from dataclasses import fields, replace

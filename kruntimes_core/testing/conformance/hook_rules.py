@@ -1,7 +1,5 @@
 """Checks the rules of hooks that a single call cannot show: on order, admission, holds and reservations."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterator, Sequence
 from dataclasses import replace
 from datetime import timedelta

@@ -3,8 +3,6 @@
 It sees clocks, randomness, files and sockets, also where a library or an alias hides them from the source.
 """
 
-from __future__ import annotations
-
 import io
 import os
 import random

@@ -4,8 +4,6 @@ The checks use this to point to the plugin's own line in a finding, to collect i
 to compare its globals and objects before and after a call.
 """
 
-from __future__ import annotations
-
 import ast
 import dis
 import inspect
@@ -29,7 +27,6 @@ from kruntimes_core.framework.plugin_registry import LoadedPlugin
 from kruntimes_core.framework.plugin_registry.sources import own_modules, syntax_tree
 from kruntimes_core.model.selectors import LabelSelector
 from kruntimes_core.plugin_execution.code_owners import CORE_PACKAGE, package_of
-from kruntimes_core.plugin_execution.gc_pause import current_frames
 
 _MAX_DEPTH = 30
 
@@ -115,7 +112,7 @@ class OwnCode:
 
     def location_of_thread(self, thread: Thread) -> str:
         """Return the location of the plugin's outermost function on a thread's stack, or an empty string."""
-        top = current_frames().get(thread.ident or 0)
+        top = sys._current_frames().get(thread.ident or 0)
         if not top:
             return ""
         own = [frame.f_code for frame, _ in traceback.walk_stack(top) if self.has(frame.f_code)]
@@ -159,12 +156,13 @@ class OwnCode:
         """
         if value is None or isinstance(value, str | bytes | int):
             return value
+        kind: type = type(value)
         if isinstance(value, Number | date | timedelta | bytearray | count):
-            return (type(value), repr(value))
+            return (kind, repr(value))
         if id(value) in above or len(above) > _MAX_DEPTH:
-            return (type(value),)
+            return (kind,)
         parts = [self.contents(part, (*above, id(value))) for part in self._parts(value)]
-        return frozenset(parts) if isinstance(value, dict | set | frozenset) else (type(value), *parts)
+        return frozenset(parts) if isinstance(value, dict | set | frozenset) else (kind, *parts)
 
     def members(self, value: object, depth: int = 3) -> Iterator[object]:
         """Yield a value and what it contains, down to this many levels."""

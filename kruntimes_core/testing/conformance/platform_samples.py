@@ -1,7 +1,5 @@
 """Runs and Runtime Pods at each stage of their life, with which the `keep` of a watch is checked."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import datetime, timedelta
 from functools import partial

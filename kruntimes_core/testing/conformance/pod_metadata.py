@@ -3,8 +3,6 @@
 A test can give a Pod any label, so such a rule passes its tests, and then does nothing in a cluster.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Collection, Sequence
 from dataclasses import replace

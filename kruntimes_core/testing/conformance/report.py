@@ -1,7 +1,5 @@
 """The checks of conformance, and the report of what they found in one plugin."""
 
-from __future__ import annotations
-
 from dataclasses import asdict, dataclass, field
 from enum import StrEnum
 from typing import Any

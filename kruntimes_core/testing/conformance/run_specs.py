@@ -1,7 +1,5 @@
 """The specs of the Runs with which a plugin is checked."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from kruntimes_core.fake_cluster.object_builders import build_task_spec

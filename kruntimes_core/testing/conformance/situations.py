@@ -4,8 +4,6 @@ These hooks decide between competing Runs, but a case has only one Run. A *situa
 say what other Runs use and hold while that Run waits.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta

@@ -3,8 +3,6 @@
 The passing of time wakes no Run. So a rejection that ends with time must say when, in `retry_at`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from datetime import datetime

@@ -5,8 +5,6 @@ gets a finding and the caller gets `NO_RESULT`, so the other cases go on. With a
 reported too. Hooks that block or take too long abort the trial.
 """
 
-from __future__ import annotations
-
 import re
 import time
 import traceback
@@ -236,7 +234,7 @@ class Trial:
             return self.current.call(
                 [self.plugin], lambda: self._validate(hook, self._call_function(hook, arguments), more)
             )
-        except (KeyboardInterrupt, InterruptedCallError):
+        except KeyboardInterrupt, InterruptedCallError:
             raise
         except PluginError as error:
             returned_at = self.observer and self.observer.returned_at

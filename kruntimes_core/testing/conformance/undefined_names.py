@@ -1,7 +1,5 @@
 """Finds global names that a plugin's file uses but never defines, also on paths that no case reaches."""
 
-from __future__ import annotations
-
 import ast
 from collections.abc import Set
 

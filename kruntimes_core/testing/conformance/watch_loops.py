@@ -4,8 +4,6 @@ The recorded reads decide whether there is a warning. The time only illustrates 
 machine changes no result. A lookup costs the same however many objects there are, and needs no measurement.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Sequence
 from dataclasses import replace

@@ -4,8 +4,6 @@ Each `keep` is called with sample objects. The values that it returns are then s
 hooks were seen to look up, so that the hooks are also checked with lookups that find something.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Any

@@ -1,7 +1,5 @@
 """Builds the objects with which the `keep` of a watch is checked, with and without optional fields."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress

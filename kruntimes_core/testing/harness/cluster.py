@@ -1,7 +1,5 @@
 """Short ways to change the objects of an API server, as users, runtimed and the platform would."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from datetime import datetime
 from typing import Any

@@ -1,7 +1,5 @@
 """Lets a test read and change the objects of an embedded API server, and checks each write."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from copy import deepcopy
 from dataclasses import dataclass

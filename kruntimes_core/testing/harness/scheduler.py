@@ -1,7 +1,5 @@
 """A scheduler in virtual time: the engine, its watches and its API calls, all in one thread."""
 
-from __future__ import annotations
-
 from collections import defaultdict, deque
 from collections.abc import Callable
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Fixtures for the engine bench: plugins, and a fake clock that only plugins advance."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

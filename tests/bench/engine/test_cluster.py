@@ -1,7 +1,5 @@
 """A measured cluster is as large as it was asked to be, and the same for the same seed."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import asdict, replace
 

@@ -1,7 +1,5 @@
 """The workloads with a long queue measure the situations that their figures are named after."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from itertools import count
 

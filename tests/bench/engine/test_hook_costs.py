@@ -1,7 +1,5 @@
 """Calls and time are counted for each hook, without the overhead of reading the clock."""
 
-from __future__ import annotations
-
 import pytest
 
 from kruntimes_core.bench.engine.hook_costs import HookClocks

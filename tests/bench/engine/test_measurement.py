@@ -1,7 +1,5 @@
 """The figures and growth exponents of the engine bench, on a fake clock that only plugins advance."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from math import isfinite

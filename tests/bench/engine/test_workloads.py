@@ -1,7 +1,5 @@
 """Each workload does the expected number of operations and leaves its cluster at the same size."""
 
-from __future__ import annotations
-
 import gc
 from collections.abc import Callable, Mapping
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The embedded API server for a bench, and schedulers to measure on it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Small benches on the embedded API server: their results, errors and cleanup."""
 
-from __future__ import annotations
-
 import asyncio
 import io
 import shutil

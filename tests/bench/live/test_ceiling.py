@@ -1,7 +1,5 @@
 """The patches that measure the API server's reference rate are spread over many Runs."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from typing import Any, cast

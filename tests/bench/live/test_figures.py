@@ -1,7 +1,5 @@
 """Percentiles, windows and spreads, each derived beside its test."""
 
-from __future__ import annotations
-
 import pytest
 
 from kruntimes_core.bench.figures import Spread, latency, rate, spread, windows

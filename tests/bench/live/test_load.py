@@ -1,7 +1,5 @@
 """What a load consists of: where its Runs go, when they come, and that there is capacity for them."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """A round: which Runs come, in which cohort, and what its figures are counted from."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import Callable, Iterator

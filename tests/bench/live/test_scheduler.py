@@ -1,7 +1,5 @@
 """The command that is started, its kubeconfig, and what it costs."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

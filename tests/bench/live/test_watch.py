@@ -1,7 +1,5 @@
 """How the bench handles watch events: deletions, gaps, and the order in which it checks versions."""
 
-from __future__ import annotations
-
 import asyncio
 import io
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """The results of a small bench, for tests that show them."""
 
-from __future__ import annotations
-
 from kruntimes_core.bench.live.load import BenchLoad
 from kruntimes_core.bench.live.results import Results, RoundResult
 

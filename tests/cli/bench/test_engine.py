@@ -1,7 +1,5 @@
 """`kruntimes bench engine`: its options, its tables, its document."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """The options of `kruntimes bench`, and its results as tables, JSON and an HTML page."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Sequence

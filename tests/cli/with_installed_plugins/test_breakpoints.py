@@ -1,7 +1,5 @@
 """`breakpoint()` in a plugin, on a real terminal."""
 
-from __future__ import annotations
-
 import json
 import os
 import pty

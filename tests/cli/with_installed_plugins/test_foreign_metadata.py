@@ -1,7 +1,5 @@
 """How the real command, with all its imports, handles broken metadata of third-party distributions."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

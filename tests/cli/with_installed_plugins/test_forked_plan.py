@@ -1,7 +1,5 @@
 """To a plugin, the forked plan that these tests use looks the same as the installed command."""
 
-from __future__ import annotations
-
 from kruntimes_core.testing import pod_object, run_object
 from tests.cli.conftest import Write
 from tests.cli.plugin_folder import PluginFolder

@@ -1,7 +1,5 @@
 """`--plugin FILE.py[:NAME]` uses a plugin without installing it, and `dev` reloads it on each save."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import queue

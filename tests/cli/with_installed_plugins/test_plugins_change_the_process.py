@@ -1,7 +1,5 @@
 """A plugin that changes process-wide state does not change what the scheduler does."""
 
-from __future__ import annotations
-
 import signal
 import stat
 from collections.abc import Iterator, Sequence

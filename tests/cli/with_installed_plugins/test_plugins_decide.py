@@ -1,7 +1,5 @@
 """Adding or removing an installed plugin changes plans, and missing plugins are reported."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Plugins are called in the order of the configuration, and then in alphabetical order."""
 
-from __future__ import annotations
-
 import json
 from importlib.metadata import Distribution, distributions
 from pathlib import Path

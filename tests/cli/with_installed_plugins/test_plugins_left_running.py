@@ -1,7 +1,5 @@
 """Threads and processes that a plugin leaves running are reported, and delay the exit only briefly."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass

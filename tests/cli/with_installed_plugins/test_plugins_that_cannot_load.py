@@ -1,7 +1,5 @@
 """A plugin that cannot be loaded stops the scheduler if it is enabled, and is only listed otherwise."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

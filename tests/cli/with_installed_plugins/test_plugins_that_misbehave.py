@@ -1,7 +1,5 @@
 """A plugin that exits, raises or breaks its contract affects only the Runs for which it is called."""
 
-from __future__ import annotations
-
 import json
 import signal
 import subprocess

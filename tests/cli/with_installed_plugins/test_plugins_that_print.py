@@ -1,7 +1,5 @@
 """What plugins print, log and warn never gets into the output of a command, and says who it is from."""
 
-from __future__ import annotations
-
 import json
 import os
 import shlex

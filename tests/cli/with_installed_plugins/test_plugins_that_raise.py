@@ -1,7 +1,5 @@
 """Commands report a plugin's exception with the line of the plugin's own code."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A whole scheduler in virtual time, whose writes an admission webhook undoes, changes or denies."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """What one response proves about a write, or about a Run."""
 
-from __future__ import annotations
-
 import json
 from datetime import UTC, datetime
 from typing import Any

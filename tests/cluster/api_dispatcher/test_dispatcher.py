@@ -1,7 +1,5 @@
 """A write is applied, is refused or has an unknown outcome. No Pod is overcommitted in any of these cases."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Awaitable, Callable

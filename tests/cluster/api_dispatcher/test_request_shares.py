@@ -1,7 +1,5 @@
 """Binds have priority over other status writes and reads, but never starve them."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

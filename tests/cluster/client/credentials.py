@@ -1,7 +1,5 @@
 """A fixed token, and a TLS context that trusts a test's authority."""
 
-from __future__ import annotations
-
 import ssl
 
 import trustme

@@ -1,7 +1,5 @@
 """How the connection to the API server is configured, and the one-line errors if that fails."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import json

@@ -1,7 +1,5 @@
 """Parsing error responses, from the API server or a proxy, and every form of Retry-After."""
 
-from __future__ import annotations
-
 import json
 from datetime import UTC, datetime
 

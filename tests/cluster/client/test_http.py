@@ -4,8 +4,6 @@ Its errors say whether a request may have been sent. It sends no write once its 
 whether writing is still allowed, returns false.
 """
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import socket

@@ -1,7 +1,5 @@
 """The proxy is chosen as Go programs choose it, CIDR in NO_PROXY included."""
 
-from __future__ import annotations
-
 import pytest
 
 from kruntimes_core.cluster.client.connection import bypasses, choose_proxy

@@ -1,7 +1,5 @@
 """A transport that cannot write lets reads through, and nothing else."""
 
-from __future__ import annotations
-
 import pytest
 from virtual.time import run_virtual
 from virtual.transport import FaultyTransport

@@ -1,7 +1,5 @@
 """The error for a redirect names its target, without the parts of the address that may be secret."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 import pytest

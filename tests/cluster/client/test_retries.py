@@ -1,7 +1,5 @@
 """Commands wait as long as a busy API server asks them to, and repeat a read whose connection was lost."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 

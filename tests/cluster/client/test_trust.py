@@ -2,7 +2,6 @@
 
 import asyncio
 import json
-import re
 import ssl
 import subprocess
 import sys
@@ -74,8 +73,7 @@ async def is_reached_by(transport):
     try:
         return await ask(transport) == KNOWN
     except TransportError as error:
-        # Inside another TLS connection, Python before 3.11.8 fails to report why a handshake has failed.
-        if not re.search(r"its certificate is not trusted|SSLProtocol\._abort", str(error)):
+        if "its certificate is not trusted" not in str(error):
             raise
         return False
 

@@ -1,7 +1,5 @@
 """The error messages for an address that is not an API server, and for certificates that are not valid."""
 
-from __future__ import annotations
-
 import asyncio
 import ssl
 from collections.abc import Awaitable, Callable

@@ -1,7 +1,5 @@
 """A dry run in virtual time, beside another scheduler that the test scripts. The dry run must never write."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping
 from types import MappingProxyType
 from typing import Any

@@ -1,7 +1,5 @@
 """Which of the dry run's decisions for a Run is compared with the other scheduler's."""
 
-from __future__ import annotations
-
 from harness import SteppedScheduler, refuse
 from kruntimes_core.cluster.dry_run.comparer import current_decision
 from kruntimes_core.cluster.dry_run.unsent_decisions import UnsentDecision

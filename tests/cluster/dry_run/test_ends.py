@@ -1,7 +1,5 @@
 """Runs that are failed or cancelled by one of the two schedulers, or by both."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Beside a scheduler that acts at random, a dry run writes nothing and leaks no reservation."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from random import Random
 

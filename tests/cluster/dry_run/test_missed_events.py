@@ -1,7 +1,5 @@
 """Changes that a dry run's watches missed are not compared, and leak no reservation."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

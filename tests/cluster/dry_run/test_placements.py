@@ -1,7 +1,5 @@
 """Both schedulers place a Run: whether they choose the same Pod, and which plugin explains a difference."""
 
-from __future__ import annotations
-
 import pytest
 from virtual.scheduler_cluster import SchedulerCluster
 

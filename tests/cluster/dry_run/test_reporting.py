@@ -1,7 +1,5 @@
 """How a dry run reports: metrics with fixed label values, log lines, a probe, a table and a JSON document."""
 
-from __future__ import annotations
-
 import asyncio
 import io
 import json

@@ -1,7 +1,5 @@
 """The arguments of `reserve` and `unreserve` in a dry run and in a real scheduler, also at shutdown."""
 
-from __future__ import annotations
-
 from virtual.scheduler_cluster import SchedulerCluster, play
 
 from kruntimes_core.framework.profile import ActivePlugin

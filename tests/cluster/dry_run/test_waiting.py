@@ -1,7 +1,5 @@
 """Runs that only one of the two schedulers places, and which plugin keeps the other from it."""
 
-from __future__ import annotations
-
 import re
 from datetime import timedelta
 

@@ -1,7 +1,5 @@
 """A scheduler that sends Events, in virtual time."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

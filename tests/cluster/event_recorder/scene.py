@@ -1,7 +1,5 @@
 """A transport that sends Events to the embedded API server, with injectable faults."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator, Awaitable, Callable
 from functools import cached_property
@@ -103,7 +101,7 @@ class EventWay:
         """Pass a call to the server, without faults, and return its response."""
         return DirectTransport(self.server).serve(call)
 
-    def stream(self, call: Call) -> AsyncGenerator[bytes, None]:
+    def stream(self, call: Call) -> AsyncGenerator[bytes]:
         """Nobody watches Events here."""
         raise AssertionError(f"{call.path} is watched")
 

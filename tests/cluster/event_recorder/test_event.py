@@ -1,7 +1,5 @@
 """Events within the bounds of the API, whatever goes into them."""
 
-from __future__ import annotations
-
 import re
 from datetime import UTC, datetime
 

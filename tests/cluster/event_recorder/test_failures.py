@@ -1,7 +1,5 @@
 """Events that are refused or lost are counted, and never delay scheduling."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 

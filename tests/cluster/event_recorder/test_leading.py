@@ -1,7 +1,5 @@
 """Only the leader sends Events, and only during its term."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """The recorder and the log read a long queue in slices, and the queue may change between two of them."""
 
-from __future__ import annotations
-
 import asyncio
 from itertools import cycle
 

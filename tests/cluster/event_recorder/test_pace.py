@@ -1,7 +1,5 @@
 """Events are rate limited, and the recorder's queues and memory are bounded."""
 
-from __future__ import annotations
-
 import json
 from itertools import pairwise
 

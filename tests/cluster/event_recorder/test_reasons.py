@@ -1,7 +1,5 @@
 """Events about errors, invalid Runs, overcommitted Pods and binds: when they are sent, and their content."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

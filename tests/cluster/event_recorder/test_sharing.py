@@ -1,7 +1,5 @@
 """Runs of one Runtime with the same cause share an Event, and Events that need action are sent first."""
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import Any
 

@@ -1,7 +1,5 @@
 """A Run that waits for long gets an Event, whose series grows until the wait ends."""
 
-from __future__ import annotations
-
 import pytest
 from virtual.scheduler_cluster import SchedulerCluster
 

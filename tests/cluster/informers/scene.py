@@ -1,7 +1,5 @@
 """Common setup for the informer tests."""
 
-from __future__ import annotations
-
 from virtual.scheduler_cluster import SchedulerCluster
 
 

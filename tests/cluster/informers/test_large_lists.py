@@ -1,7 +1,5 @@
 """Lists of large objects use small pages, and only the needed fields stay in memory."""
 
-from __future__ import annotations
-
 import gc
 import json
 import tracemalloc

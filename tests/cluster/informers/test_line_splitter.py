@@ -1,7 +1,5 @@
 """A watch stream splits into the same events wherever its chunks end."""
 
-from __future__ import annotations
-
 import json
 from itertools import pairwise
 

@@ -1,7 +1,5 @@
 """A paginated list is applied completely or not at all."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """Changes made while a watch was down are noticed, and outdated lists are rejected."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -199,7 +199,7 @@ def test_a_watched_object_is_not_retained_after_keep_returns():
     async def scene(site):
         begin(site)
         await site.passes(1)
-        # The object gets no variable, because since Python 3.14 this coroutine would then be a referrer.
+        # The object gets no variable, because this coroutine would then be a referrer.
         (referrers,) = map(gc.get_referrers, listed)
         assert (list(map(type, listed)), referrers) == ([dict], [listed])
         assert not [one for one in gc.get_objects() if type(one) is PackedObject]

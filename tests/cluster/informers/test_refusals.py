@@ -1,7 +1,5 @@
 """Informers back off when the API server refuses, and report missing permissions and resources."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 
 import pytest

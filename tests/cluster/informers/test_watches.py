@@ -1,7 +1,5 @@
 """Watches that go silent, expire, send malformed data or end are resumed without a flood of requests."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """One of the schedulers that share a cluster, as a process that may stop or be killed."""
 
-from __future__ import annotations
-
 import asyncio
 import io
 from datetime import timedelta

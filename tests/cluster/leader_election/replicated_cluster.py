@@ -1,7 +1,5 @@
 """A cluster with several scheduler replicas that elect a leader, and helpers for tests of their faults."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """A replica takes the Lease only after seeing it unchanged for its duration, by the replica's own clock."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from typing import Any

@@ -1,7 +1,5 @@
 """What no election can prevent: a bind that a network delayed for longer than the Lease."""
 
-from __future__ import annotations
-
 from scraping import scraped
 from tests.cluster.leader_election.replica import Replica
 from tests.cluster.leader_election.replicated_cluster import ReplicatedCluster

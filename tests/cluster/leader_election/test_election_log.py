@@ -1,7 +1,5 @@
 """A replica logs who the leader is: once at first, and again when the leader changes."""
 
-from __future__ import annotations
-
 from scraping import scraped
 from tests.cluster.leader_election.replica import Replica
 from tests.cluster.leader_election.replicated_cluster import ReplicatedCluster

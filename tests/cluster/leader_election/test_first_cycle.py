@@ -1,7 +1,5 @@
 """A new leader brings its caches up to date before it places a Run."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 

@@ -1,7 +1,5 @@
 """What each response to a request for the Lease means."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import AsyncGenerator, Callable, Coroutine
@@ -37,7 +35,7 @@ class Answering:
             raise self.answer
         return self.answer
 
-    async def stream(self, call: Call) -> AsyncGenerator[bytes, None]:
+    async def stream(self, call: Call) -> AsyncGenerator[bytes]:
         yield b""
 
 

@@ -1,7 +1,5 @@
 """A leader that cannot renew the Lease stops before another can begin, and comes back as a standby."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 

@@ -1,7 +1,5 @@
 """The small parts of an election: the Lease's record and expiry, durations, identities and the namespace."""
 
-from __future__ import annotations
-
 import re
 from datetime import UTC, datetime, timedelta, timezone
 from pathlib import Path

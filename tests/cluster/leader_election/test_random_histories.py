@@ -1,7 +1,5 @@
 """Any mixture of faults: nothing overcommitted, nothing bound twice, the binds of two terms never mixed."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from random import Random

@@ -1,7 +1,5 @@
 """A leader that stops releases the Lease, unless it crashed or the outcome of a write is unknown."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

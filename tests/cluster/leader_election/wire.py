@@ -1,7 +1,5 @@
 """One replica's connection to the API server, which records its writes and injects faults."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator, Callable
 from contextlib import aclosing
@@ -95,7 +93,7 @@ class Wire:
             kind = MaybeSentError if sent or call.body is None else NotSentError
             raise kind(f"no response within {call.timeout_seconds:g} s") from error
 
-    async def stream(self, call: Call) -> AsyncGenerator[bytes, None]:
+    async def stream(self, call: Call) -> AsyncGenerator[bytes]:
         """See `Transport`."""
         answer = await _struck(self.after, call)
         if answer is not None:

@@ -1,7 +1,5 @@
 """What the debug address does for each page: status codes, streams, headers, and whom it refuses."""
 
-from __future__ import annotations
-
 import asyncio
 import io
 from collections.abc import AsyncGenerator, AsyncIterator, Mapping
@@ -90,7 +88,7 @@ def test_cross_site_requests_are_refused_except_for_links(headers: dict[str, str
 def test_a_stream_is_sent_as_it_comes_and_ends_when_its_reader_leaves() -> None:
     ended = asyncio.Event()
 
-    async def pieces() -> AsyncGenerator[str, None]:
+    async def pieces() -> AsyncGenerator[str]:
         try:
             yield "first\n"
             await asyncio.Event().wait()

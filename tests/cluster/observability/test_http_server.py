@@ -1,7 +1,5 @@
 """On the open ports, a bad request costs at most one connection and one log line."""
 
-from __future__ import annotations
-
 import asyncio
 import io
 import json

@@ -1,7 +1,5 @@
 """Each log record is one line, and no untrusted text can forge a line or a field."""
 
-from __future__ import annotations
-
 import io
 import json
 import re

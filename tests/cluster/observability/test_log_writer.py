@@ -1,7 +1,5 @@
 """A stalled reader, a full disk or a closed stream loses log lines, but does not stop the scheduler."""
 
-from __future__ import annotations
-
 import fcntl
 import io
 import os

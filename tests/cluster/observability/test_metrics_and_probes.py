@@ -1,7 +1,5 @@
 """Metrics, which each scheduler keeps separately, and probes, which say why they fail."""
 
-from __future__ import annotations
-
 import asyncio
 import io
 import re

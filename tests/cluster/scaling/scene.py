@@ -3,8 +3,6 @@
 That server has no Deployments, so a test says what one shows. `tests/e2e` has Kubernetes' own controllers.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Callable, Coroutine

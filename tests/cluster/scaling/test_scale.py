@@ -1,7 +1,5 @@
 """`scale` on the embedded API server, with the simulated Runtimes of `dev`, in virtual time."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from contextlib import nullcontext

@@ -1,7 +1,5 @@
 """A plugin worker whose work takes virtual time."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 

@@ -1,7 +1,5 @@
 """Explanations in a running scheduler: between plans, under their time limit, and across a reload."""
 
-from __future__ import annotations
-
 import asyncio
 import io
 import threading

@@ -1,7 +1,5 @@
 """Plugin calls that hang: liveness fails only after a minute in which no profile can place Runs."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Collection
 

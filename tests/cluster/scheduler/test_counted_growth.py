@@ -1,7 +1,5 @@
 """The scheduler's work for one change, including API calls, does not grow with the size of the cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

@@ -1,7 +1,5 @@
 """The scheduler decodes each object that it receives once, and requests only Runtime Pods."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable
 

@@ -1,7 +1,5 @@
 """What a scheduler asks of the API server: counts of requests, and bytes of their bodies."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 import pytest

@@ -1,7 +1,6 @@
 """A deleted Run leaves no reference cycle: the scheduler freezes its objects, so a cycle would stay."""
 
 import gc
-import tracemalloc
 from collections import Counter
 from contextlib import contextmanager
 from types import FrameType
@@ -11,7 +10,6 @@ from virtual.calls import status
 
 from kruntimes_core.explanation import AnswerOptions
 from kruntimes_core.framework.hook_results import InvalidRun
-from kruntimes_core.model.frozen import interned
 from kruntimes_core.testing.builders import NAMESPACE
 from kruntimes_core.testing.plugins import fake_plugin, profiles_of
 from tests.cluster.event_recorder.scene import play_announced
@@ -88,22 +86,3 @@ def test_deleted_runs_in_any_state_are_freed_without_garbage_collection(profiles
 
     plugins = (*profiles.all[0].plugins, fake_plugin(prefilter=prefilter))
     play_announced(profiles_of(*plugins), scene)
-
-
-@pytest.mark.slow
-def test_interned_strings_do_not_accumulate():
-    """Python 3.12 keeps interned texts for ever."""
-    assert interned("".join(["a", "pp"])) is interned("".join(["ap", "p"]))
-    made_here = tracemalloc.Filter(inclusive=True, filename_pattern=__file__)
-    tracemalloc.start()
-    try:
-        sizes = []
-        for turn in range(3):
-            for number in range(20_000):
-                interned(f"{turn}-{number:0200}")
-            # Only the texts count. Python may rebuild its table of them in any turn, which takes megabytes.
-            texts = tracemalloc.take_snapshot().filter_traces([made_here])
-            sizes.append(sum(trace.size for trace in texts.traces))
-    finally:
-        tracemalloc.stop()
-    assert sizes[2] - sizes[1] < 2_500_000  # a turn's texts take 5 MB

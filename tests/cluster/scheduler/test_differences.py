@@ -1,7 +1,5 @@
 """The differences from the reference scheduler. Each row of that page has a test that is named after it."""
 
-from __future__ import annotations
-
 import re
 from datetime import timedelta
 

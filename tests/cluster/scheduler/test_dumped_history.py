@@ -1,7 +1,5 @@
 """A dump has the charges, holds and recent durations, so a plan on it decides as the scheduler does."""
 
-from __future__ import annotations
-
 import json
 from random import Random
 from typing import Any

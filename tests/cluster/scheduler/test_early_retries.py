@@ -1,7 +1,5 @@
 """A plugin that asks to be called again too soon is counted, and logged at most once a minute."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 import pytest

@@ -1,7 +1,5 @@
 """A part that is stuck fails the liveness probe. An API server that does not respond does not fail it."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -3,8 +3,6 @@
 The server checks every bind that it accepts, and ends the test when one breaks a promise.
 """
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

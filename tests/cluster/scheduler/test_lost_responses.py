@@ -1,7 +1,5 @@
 """A bind that was applied but got no response keeps its capacity for as long as its outcome is unknown."""
 
-from __future__ import annotations
-
 import pytest
 from virtual.calls import applied_first, cut, one_by_one, status
 from virtual.scheduler_cluster import SchedulerCluster

@@ -1,7 +1,5 @@
 """Many Runs compete for a few slots on a slow server, and many Runs that never fit do not delay others."""
 
-from __future__ import annotations
-
 import asyncio
 from random import Random
 

@@ -1,7 +1,5 @@
 """The scheduler keeps little of a large Run, and nothing of a Run that is gone."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import io
@@ -72,7 +70,7 @@ class LargeRuns:
             [self._run(LARGE, n) for n in range(start, end)], b"%d" % end if end < RUNS else b""
         )
 
-    async def stream(self, call: Call) -> AsyncGenerator[bytes, None]:
+    async def stream(self, call: Call) -> AsyncGenerator[bytes]:
         """See `Transport`."""
         yield b""
         silence: asyncio.Queue[bytes] = asyncio.Queue()

@@ -1,7 +1,5 @@
 """However many Runs are created and deleted, the memory of a scheduler stops growing."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 from functools import partial

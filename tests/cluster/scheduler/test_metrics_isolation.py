@@ -1,7 +1,5 @@
 """Each scheduler in a process has its own metrics, and user input adds no series."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import io

@@ -1,7 +1,5 @@
 """The count of missing Pods in a running scheduler: only on demand, after a change, and at a bounded rate."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from typing import Any

@@ -1,7 +1,5 @@
 """An overcommitted Pod is reported once, at the event that caused it, without a scan of the other Pods."""
 
-from __future__ import annotations
-
 import io
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """A Pod is reported as overcommitted only if it was so at one resource version, however the watches lag."""
 
-from __future__ import annotations
-
 import asyncio
 import io
 from dataclasses import dataclass, field, replace

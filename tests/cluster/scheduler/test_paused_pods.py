@@ -1,7 +1,5 @@
 """What an operator sees of a paused Pod: the gauge, the log, Events and the report of a dry run."""
 
-from __future__ import annotations
-
 import pytest
 from virtual.scheduler_cluster import SchedulerCluster, play
 

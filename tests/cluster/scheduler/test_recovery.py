@@ -1,7 +1,5 @@
 """A scheduler logs and counts a stuck Run, and places it."""
 
-from __future__ import annotations
-
 from virtual.scheduler_cluster import SchedulerCluster
 from virtual.time import InlinePlanner, run_virtual
 

@@ -1,7 +1,5 @@
 """An object that is created again under its name is not affected by a write for its predecessor."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 

@@ -1,7 +1,5 @@
 """A whole scheduler places Runs, wakes waiting Runs, and reloads its profiles."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Collection
 

@@ -1,7 +1,5 @@
 """The scheduling loop yields to the event loop, even if none of its work has to wait."""
 
-from __future__ import annotations
-
 import asyncio
 
 from virtual.scheduler_cluster import SchedulerCluster, play

@@ -1,7 +1,5 @@
 """A profile whose plugins are slow, spin or sleep costs the other profiles one time limit at most."""
 
-from __future__ import annotations
-
 import asyncio
 import io
 import threading

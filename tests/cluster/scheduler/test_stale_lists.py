@@ -1,7 +1,5 @@
 """An outdated or incomplete list does not corrupt the scheduler's cache."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """A plan on a scheduler's dump decides as on the objects, and the comparison finds what watches missed."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """Stranded Runs on the embedded API server: the requests, and what the operator gets to see."""
 
-from __future__ import annotations
-
 import json
 from datetime import UTC, datetime
 from typing import Any

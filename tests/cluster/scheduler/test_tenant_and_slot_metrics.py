@@ -1,7 +1,5 @@
 """The metrics that show afterwards who used a Runtime and who waited for it."""
 
-from __future__ import annotations
-
 from collections import Counter
 from datetime import timedelta
 from random import Random

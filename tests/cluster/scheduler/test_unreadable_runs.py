@@ -1,7 +1,5 @@
 """Runs that use capacity and cannot be read completely are in the log once, by name."""
 
-from __future__ import annotations
-
 import io
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """The gauge of the oldest Run that is placed and has not started."""
 
-from __future__ import annotations
-
 import pytest
 from virtual.scheduler_cluster import SchedulerCluster
 

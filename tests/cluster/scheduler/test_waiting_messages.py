@@ -1,7 +1,5 @@
 """The `status.message` of a waiting Run gives the current reason, and a lost write of it is repeated."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from typing import Any

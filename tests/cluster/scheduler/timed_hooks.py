@@ -1,7 +1,5 @@
 """A scheduler under the real watchdog, with hooks that take virtual time. It records work and calls."""
 
-from __future__ import annotations
-
 import asyncio
 import io
 from collections.abc import AsyncIterator, Callable

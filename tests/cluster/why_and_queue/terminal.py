@@ -1,14 +1,12 @@
 """What an operator can read of a scheduler in virtual time: real commands, over its real debug port."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor, wait
 from dataclasses import dataclass
 from functools import cache
-from typing import Any, TypeVar
+from typing import Any
 from urllib.request import urlopen
 
 import pytest
@@ -22,7 +20,6 @@ from kruntimes_core.framework.configuration import Configuration
 from kruntimes_core.framework.plugin_registry import PluginRegistry
 from kruntimes_core.server.debug_pages import endpoints_of
 
-T = TypeVar("T")
 _registry = cache(PluginRegistry)
 
 
@@ -60,7 +57,7 @@ class Terminal:
         samples = (one for family in families for one in family.samples if one.name == PREFIX + name)
         return {" ".join(one.labels.values()): one.value for one in samples if one.value}
 
-    async def _served(self, client: Callable[[str], T]) -> T:
+    async def _served[T](self, client: Callable[[str], T]) -> T:
         scheduler, clock = self.site.scheduler, self.site.clock
         endpoints = endpoints_of(
             scheduler,

@@ -3,8 +3,6 @@
 One table has each situation of a Pending Run, and each reason of the five supplied plugins.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace

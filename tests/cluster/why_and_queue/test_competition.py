@@ -1,7 +1,5 @@
 """Holds, shares and limits in `why`, `queue`, `plan` and the page, with Backfill and FairShare."""
 
-from __future__ import annotations
-
 import json
 from datetime import datetime, timedelta
 

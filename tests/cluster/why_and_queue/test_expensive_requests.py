@@ -1,7 +1,5 @@
 """Expensive scrapes and `why` requests get a correct result or an error, and do not delay placements."""
 
-from __future__ import annotations
-
 import asyncio
 from urllib.error import HTTPError
 

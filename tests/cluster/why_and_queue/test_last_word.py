@@ -1,7 +1,5 @@
 """Without access to the scheduler, `why` and `queue` go by what it wrote in messages and Events."""
 
-from __future__ import annotations
-
 import json
 from datetime import UTC, datetime, timedelta
 from itertools import count

@@ -1,7 +1,5 @@
 """A thousand Runs wait for five causes. Every output counts them correctly, and reports an outage first."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`kruntimes queue` and `/queue`: from a scheduler, by a plan on live objects, and as a watch."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from urllib.error import HTTPError

@@ -1,7 +1,5 @@
 """How `queue` and the live page show estimated starts, and the age of a count of missing Pods."""
 
-from __future__ import annotations
-
 import re
 from datetime import datetime, timedelta
 

@@ -1,7 +1,5 @@
 """Fixtures of the tests of `kruntimes dev`."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """A manifest of Runs for `kubectl apply`."""
 
-from __future__ import annotations
-
 RUNS = """
 apiVersion: kruntimes.io/v1alpha1
 kind: Run

@@ -1,7 +1,5 @@
 """A development cluster has Events too: the same scheduler makes them."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A real kubectl works on a development cluster."""
 
-from __future__ import annotations
-
 import json
 import os
 import shlex

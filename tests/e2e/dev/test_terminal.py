@@ -1,7 +1,5 @@
 """`dev` draws a live view on a terminal of any size, and prints lines if the terminal cannot draw."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from urllib.request import urlopen

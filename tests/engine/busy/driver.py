@@ -5,8 +5,6 @@ Until then events arrive, requests are sent, and other profiles work. Let time p
 The server checks each write, so a bind that overcommits a Pod raises `BrokenInvariantError`.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from contextvars import ContextVar
 from functools import partial

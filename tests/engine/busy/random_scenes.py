@@ -3,8 +3,6 @@
 The judge keeps its own account of the Pods and the Runs, and never asks the engine.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from functools import partial
 from random import Random

@@ -1,7 +1,5 @@
 """How long a Runtime Pod is trusted: exact limits, clocks that jump, probes from the future."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 import pytest

@@ -1,7 +1,5 @@
 """Adding the usage, targets and Runs to an observed Pod changes none of its other fields."""
 
-from __future__ import annotations
-
 from dataclasses import fields, replace
 from datetime import timedelta
 

@@ -1,7 +1,5 @@
 """What the engine keeps of a Run does not depend on the Run's history."""
 
-from __future__ import annotations
-
 import gc
 import tracemalloc
 from collections.abc import Callable

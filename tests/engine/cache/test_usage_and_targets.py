@@ -1,7 +1,5 @@
 """Usage and targets by Run and Pod UID, whether or not the Pod is known."""
 
-from __future__ import annotations
-
 import pytest
 
 from harness import SteppedScheduler

@@ -1,7 +1,5 @@
 """Nothing older than what was seen changes state; versions are ordered as integers."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

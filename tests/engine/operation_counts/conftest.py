@@ -1,7 +1,5 @@
 """A scheduler with the five default plugins whose operations are counted."""
 
-from __future__ import annotations
-
 import pytest
 from counting.crowd import Crowd
 

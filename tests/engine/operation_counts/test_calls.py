@@ -12,8 +12,7 @@ from kruntimes_core.engine.engine import Settings
 from kruntimes_core.model import persistent_map
 
 PACKAGES = tuple(f"kruntimes_core.{name}" for name in ("engine", "framework", "model"))
-USUAL_CALLS = 827
-"""What this test counts on Python 3.11. Later Pythons make no call for a comprehension."""
+USUAL_CALLS = 812
 USUAL_CALLS_OF_THE_MAPS = 26
 """The maps of a snapshot are counted apart, because the total would hide even twice as many of these."""
 MARGIN = 1.25

@@ -1,7 +1,5 @@
 """What a placement costs as the cluster grows, in lines of code and in calls of hooks."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from functools import cache, partial

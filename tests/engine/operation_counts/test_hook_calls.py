@@ -1,7 +1,5 @@
 """How often hooks are called."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable
 from functools import partial

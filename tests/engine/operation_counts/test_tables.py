@@ -1,7 +1,5 @@
 """Tables shrink again, and counters count each rejection."""
 
-from __future__ import annotations
-
 import gc
 from collections import Counter
 from random import Random

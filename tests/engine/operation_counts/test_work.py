@@ -1,7 +1,5 @@
 """How many cycles, hook calls and API requests each kind of event costs."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from typing import Any

@@ -5,8 +5,6 @@ A filter is written as a rule, which is ACCEPT, REJECT or `(question, rule if ye
 labels and requests take `labels` and `request` instead of `run`, so that Runs share their results.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import timedelta
 from functools import lru_cache

@@ -1,7 +1,5 @@
 """Plays a generated history on a scheduler, and reads the resulting placements."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from harness import SteppedScheduler

@@ -1,7 +1,5 @@
 """Checks the invariants of `UnschedulableRuns` and of `Groups`, by building their indexes anew."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """Plugins whose results are easy to reuse wrongly. Each call of a function here makes a new instance."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """What users, runtimed and the platform do: the steps of a history."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from hypothesis import strategies as st

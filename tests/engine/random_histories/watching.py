@@ -1,7 +1,5 @@
 """Plugins that watch Nodes, and histories in which the Nodes, the permission and `keep` change."""
 
-from __future__ import annotations
-
 from harness import SteppedScheduler
 from kruntimes_core import Reject, Watch
 from kruntimes_core.engine.events import ObjectChanged, ObjectsListed, ObjectsUnavailable

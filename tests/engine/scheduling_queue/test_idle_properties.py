@@ -1,7 +1,5 @@
 """With the sweep off, whenever the engine is idle, a plan without caches finds no Pod for any waiting Run."""
 
-from __future__ import annotations
-
 import pytest
 
 from kruntimes_core.engine.failure_handling import FailureHandler

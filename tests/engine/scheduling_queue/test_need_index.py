@@ -55,6 +55,6 @@ def test_a_search_among_2000_items_tests_few_of_them():
     ids=["one request", "several requests"],
 )
 def test_the_least_need_is_no_larger_than_any_of_the_needs(requests, expected):
-    needs = list(map(Need, requests, [HOUR, MINUTE, timedelta.max], [False, False, True]))
+    needs = list(map(Need, requests, [HOUR, MINUTE, timedelta.max], [False, False, True], strict=True))
     assert least(needs) == Need(expected, MINUTE, open_ended=True)
     assert not least(needs[:2]).open_ended

@@ -5,8 +5,6 @@ Run off a Pod, an urgent Run may keep its seat, and a cycle goes on after a Pod 
 Plans take no time, so no scan begins. `tox -e faults` draws new seeds.
 """
 
-from __future__ import annotations
-
 from inspect import ismodule
 
 import pytest

@@ -1,7 +1,5 @@
 """`queue_key` is called in order of arrival, and again only if what it depends on has changed."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from datetime import timedelta
 from decimal import Decimal

@@ -1,7 +1,5 @@
 """The retry delay of a re-queued Run, and backoff after failures."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
 from typing import Any

@@ -1,7 +1,5 @@
 """Replacing and patching objects: resourceVersion conflicts, the status subresource, and no-op writes."""
 
-from __future__ import annotations
-
 import pytest
 
 from embedded.api import ResourceClient, causes, new_api, refusal

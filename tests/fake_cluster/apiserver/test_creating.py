@@ -1,7 +1,5 @@
 """Creating objects: what the server adds, what it drops, and what it refuses."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Deleting: at once, with finalizers, with grace, under preconditions, by collection, and namespaces."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

@@ -1,7 +1,5 @@
 """The core of the embedded API server imports no network code, and a patch costs little."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 import tracemalloc

@@ -1,7 +1,5 @@
 """Lists: order, selection, pages of one version, and versions that are out of reach."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """The three forms of patches, by themselves."""
 
-from __future__ import annotations
-
 from copy import deepcopy
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Schema validation, pruning, defaulting and CEL rules."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Cells of tables: ages, states of Pods, and printer columns of every type."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Watches without a network: where they start, which events they send, and when they expire."""
 
-from __future__ import annotations
-
 import pytest
 
 from embedded.api import ResourceClient, new_api, refusal, told

@@ -1,7 +1,5 @@
 """Simulated Runtimes on an API server in virtual time, with or without a scheduler."""
 
-from __future__ import annotations
-
 import asyncio
 import io
 from collections.abc import Callable, Coroutine, Iterator

@@ -1,7 +1,5 @@
 """A plugin sees the Pod of the real platform in `dev`, the simulator, the testing kit and `plugins check`."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import datetime, timedelta
 

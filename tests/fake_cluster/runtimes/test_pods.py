@@ -1,7 +1,5 @@
 """A simulated Runtime has as many Pods as it asks for, and its Pods send heartbeats."""
 
-from __future__ import annotations
-
 from unittest.mock import ANY
 
 import pytest

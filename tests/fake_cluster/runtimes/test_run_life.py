@@ -1,7 +1,5 @@
 """In `dev` and in the simulator, a Run has the life that it has on the real platform."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 import pytest

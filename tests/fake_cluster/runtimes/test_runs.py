@@ -1,7 +1,5 @@
 """Simulated Runs execute on the Pod that they are bound to, and succeed, fail, time out or are cancelled."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """An API server that refuses, fails or forgets does not stop the simulation."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """Workspaces lie on a ready Pod of their Runtime, and are lost with it."""
 
-from __future__ import annotations
-
 from kruntimes_core.dev import workload
 from tests.fake_cluster.runtimes.scene import RuntimeCluster, passes, play_runtimes
 

@@ -6,7 +6,7 @@ import itertools
 import random
 from collections import deque
 from collections.abc import Mapping, Sequence
-from typing import Annotated, Any, NamedTuple
+from typing import Annotated, Any, NamedTuple, TypeAliasType
 
 import pydantic
 from pydantic import (
@@ -21,7 +21,7 @@ from pydantic import (
     SecretStr,
     model_validator,
 )
-from typing_extensions import TypeAliasType, TypedDict
+from typing_extensions import TypedDict
 
 RECORDS = ["model", "dataclass", "pydantic dataclass", "NamedTuple", "TypedDict"]
 

@@ -1,7 +1,5 @@
 """Which plugins are active, in which order and with which arguments, and what prevents a start."""
 
-from __future__ import annotations
-
 import random
 import sys
 from typing import Any

@@ -1,7 +1,5 @@
 """Arguments: secrets are never shown, what is shown means the same when read back, and no key is ignored."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

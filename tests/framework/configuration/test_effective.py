@@ -1,7 +1,5 @@
 """The effective configuration gives each setting's origin, and loads back with the same meaning."""
 
-from __future__ import annotations
-
 import re
 from typing import Annotated, Any
 

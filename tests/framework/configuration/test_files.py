@@ -1,7 +1,5 @@
 """A configuration file is read as written, or refused with file, line and path."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """`plugins list` has an answer for every installed plugin, above all when the scheduler would not start."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """The JSON Schema accepts the same files as the configuration reader and the installed plugins."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

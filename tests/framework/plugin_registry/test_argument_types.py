@@ -46,7 +46,7 @@ class Record:
 
 @dataclass
 class Tree:
-    branches: "list[Tree]"
+    branches: list[Tree]
 
 
 class Tokens(RootModel[list[SecretStr]]):

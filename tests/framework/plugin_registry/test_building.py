@@ -1,7 +1,5 @@
 """Building a plugin gives its bound hook functions, and the parameters that each takes."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """A plugin that pluggy would accept but a cycle could not use is refused at load, with the reason."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

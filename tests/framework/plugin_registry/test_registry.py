@@ -1,7 +1,5 @@
 """Plugins are found without an import and loaded once; no claim to a name is lost."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

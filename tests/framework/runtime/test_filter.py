@@ -1,7 +1,5 @@
 """A filter's cached sets of Pods agree with a plain dict of one result for each Pod."""
 
-from __future__ import annotations
-
 from collections import Counter
 from datetime import timedelta
 

@@ -1,7 +1,5 @@
 """Scores count by their value, whatever class of number a library makes of them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal

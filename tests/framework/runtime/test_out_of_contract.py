@@ -1,7 +1,5 @@
 """A result out of contract is an error that names the plugin, the hook and the way out."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import Any
 

@@ -1,7 +1,5 @@
 """What a filter returns is made of plain types: the scheduler compares, counts and prints it later."""
 
-from __future__ import annotations
-
 from datetime import UTC, timedelta, timezone
 from enum import StrEnum
 from typing import Any

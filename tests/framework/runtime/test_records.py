@@ -1,7 +1,5 @@
 """A record has the latest result about each Pod, with its detail, however alike two results are."""
 
-from __future__ import annotations
-
 from kruntimes_core import Reject, RuntimePod
 from kruntimes_core.framework.profile import Profile
 from kruntimes_core.framework.runtime import Explainer

@@ -1,7 +1,5 @@
 """The result of a plan has the earliest future `retry_at` of its rejections, never a past one."""
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta
 
 import pytest

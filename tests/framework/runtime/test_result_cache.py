@@ -1,7 +1,5 @@
 """The result cache is bounded, and keeps the most recently used results."""
 
-from __future__ import annotations
-
 import gc
 import tracemalloc
 from collections import Counter

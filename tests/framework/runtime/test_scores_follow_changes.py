@@ -1,7 +1,5 @@
 """The best Pod is the one with the best score now, whatever it and others had before."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

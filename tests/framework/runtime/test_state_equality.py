@@ -1,7 +1,5 @@
 """A state is shared only if its type says by value when two are equal, and hashes accordingly."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import IntFlag
 

@@ -1,7 +1,5 @@
 """None from a scorer is an error, also about the one Pod that the scorer was not asked about yet."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -3,8 +3,6 @@
 Without any option, it runs those of `scale` and `drain`, and then those of `--rules`.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import sys

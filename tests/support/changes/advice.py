@@ -4,8 +4,6 @@ A sequence declares its kinds, and fails unless it has carried out all of them.
 tests/explanation/test_advice_kinds.py compares them with the source of the advice.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterable
 

@@ -1,7 +1,5 @@
 """A site whose user asks the real `kruntimes why`, and pastes the commands that it prints into a shell."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import re

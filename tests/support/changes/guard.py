@@ -4,8 +4,6 @@ All sequences share them, because starting a process costs more than a whole seq
 outage meets the others at any moment.
 """
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import time

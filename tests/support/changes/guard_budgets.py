@@ -4,8 +4,6 @@ The guard relies on the order in which the API server handles an eviction, and t
 state of the Pod. So these sequences also run on the oldest API server.
 """
 
-from __future__ import annotations
-
 from functools import partial
 
 from changes.guard_site import REFUSED_BY_BUDGET, GuardedSite, example_budget

@@ -4,8 +4,6 @@ The policy then also refuses the write with which the guard retires such a Pod. 
 the remedies that the guard's refusal and the runbook name.
 """
 
-from __future__ import annotations
-
 import asyncio
 import shlex
 from pathlib import Path

@@ -4,8 +4,6 @@ Most sequences begin with evictions alone, during which the Pods that take Runs 
 budget. A seed fixes the choices, but not the timing of the real programs.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections.abc import Awaitable, Callable

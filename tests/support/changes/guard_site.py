@@ -1,7 +1,5 @@
 """A site with the guard: changes are made plainly, and `settle` checks that they did no harm."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from asyncio.subprocess import DEVNULL, PIPE, STDOUT

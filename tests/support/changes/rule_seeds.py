@@ -4,8 +4,6 @@ The steps do not let Helm wait, so that each begins with whatever the last one h
 choices, but not the timing of the real programs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from changes.rule_site import BROKEN, ROLLBACK, RULE, WATCHING, RuleSite, plugin_files

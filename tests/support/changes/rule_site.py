@@ -3,8 +3,6 @@
 Helm, kubectl and the controllers of Deployments and ReplicaSets are real, and each Pod is a process.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

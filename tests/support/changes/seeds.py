@@ -4,8 +4,6 @@ A seed fixes the choices, but not the timing of the real programs. Nothing here 
 rollouts without a drain are those that cannot proceed.
 """
 
-from __future__ import annotations
-
 import asyncio
 import signal
 from copy import copy

@@ -1,7 +1,5 @@
 """One namespace with the Runtime `py`: what a sequence can do, and what must be true after each command."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -1,7 +1,5 @@
 """The servers and our scheduler, on which many sequences run at once, each in a namespace of its own."""
 
-from __future__ import annotations
-
 import asyncio
 import ssl
 import traceback

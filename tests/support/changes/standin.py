@@ -4,8 +4,6 @@ Kubernetes' own controllers decide which Pods are created and deleted. This only
 each Run that loses its Pod.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import AsyncIterator, Callable

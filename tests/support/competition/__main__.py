@@ -1,7 +1,5 @@
 """`python -m competition`: checks seeded workloads, prints each one that fails, and what was excused."""
 
-from __future__ import annotations
-
 import argparse
 import gc
 import logging

@@ -17,8 +17,6 @@ which time a burst should be over. The Runs that piled up behind a burst may tak
 spare capacity works them off.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Callable
 from dataclasses import dataclass, field

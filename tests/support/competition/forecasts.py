@@ -8,8 +8,6 @@ left out, because a warning about them would always be right.
 Other seeds, chosen with `--first`, can give figures that differ by several percentage points.
 """
 
-from __future__ import annotations
-
 import argparse
 import gc
 import logging

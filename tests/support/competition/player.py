@@ -7,8 +7,6 @@ To ask the engine something in the middle of a workload:
     player.engine.dump(player.now)
 """
 
-from __future__ import annotations
-
 from collections import defaultdict, deque
 from collections.abc import Iterator
 from dataclasses import dataclass, replace

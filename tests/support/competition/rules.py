@@ -4,8 +4,6 @@ The engine supplies only who holds which Pod, how long the hold expects a Run to
 holder was to start. The order of Runs comes from their labels and arrivals.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Iterable
 from math import inf

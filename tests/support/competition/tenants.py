@@ -3,8 +3,6 @@
 The workloads of `workloads.py` stay below full load, and have one Runtime. They cannot show these faults.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ A seed gives the same Pods, streams and plugins at every length. Only the arriva
 a burst is larger in proportion.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """What a line of the contrast table says, and short ways to write one."""
 
-from __future__ import annotations
-
 import copy
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -95,6 +93,6 @@ def at_path(obj: object, path: str) -> object:
     for step in path.split("."):
         try:
             value = value[int(step)] if isinstance(value, list) else value[step]
-        except (KeyError, IndexError):
+        except KeyError, IndexError:
             return REMOVED
     return value

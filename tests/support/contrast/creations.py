@@ -1,7 +1,5 @@
 """Runs that are created: bounds, rules and defaults of the spec."""
 
-from __future__ import annotations
-
 from contrast.cases import (
     FUNCTION,
     INLINE,

@@ -1,7 +1,5 @@
 """Runtimes and PersistentWorkspaces that are created."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from contrast.cases import OF_THE_WHOLE, REMOVED, Create

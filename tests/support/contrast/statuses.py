@@ -1,7 +1,5 @@
 """Statuses, the scheduler's own fields and those that others own."""
 
-from __future__ import annotations
-
 import base64
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Updates of a spec: what of a Run is fixed once it was created, what is not, and the other kinds."""
 
-from __future__ import annotations
-
 from contrast.cases import FUNCTION, Update, run_spec
 from realcluster.client import RUNTIMES, WORKSPACES, Object, Resource
 

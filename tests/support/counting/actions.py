@@ -1,7 +1,5 @@
 """What happens in a cluster, kind by kind, on the clusters of `kruntimes bench engine`, in two sizes."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from functools import partial

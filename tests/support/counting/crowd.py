@@ -1,7 +1,5 @@
 """A scheduler that is told directly of a crowd of Pods and Runs, so that ten thousand are there at once."""
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from collections.abc import Callable, Iterable

@@ -4,8 +4,6 @@ If code and memory are the same in a cluster of twice the size, nothing loops ov
 Python, which shows as lines, nor in C, where a copy of a large table shows as memory.
 """
 
-from __future__ import annotations
-
 import asyncio
 import sys
 import tracemalloc

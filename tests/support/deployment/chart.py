@@ -1,7 +1,5 @@
 """The real `helm` on our chart: what it renders, what it says of values, and its releases."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

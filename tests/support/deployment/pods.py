@@ -3,8 +3,6 @@
 `realplatform` has a complete stand-in, but that needs a network namespace and the platform's programs.
 """
 
-from __future__ import annotations
-
 import asyncio
 import random
 import socket
@@ -152,8 +150,7 @@ def guard_service(replicas: Callable[[], Iterable[Replica]]) -> Iterator[int]:
 async def _forward(
     replicas: Callable[[], Iterable[Replica]], reader: asyncio.StreamReader, writer: asyncio.StreamWriter
 ) -> None:
-    # The end of the loop cancels this, and the server of Python 3.11 would log that as an error.
-    with suppress(OSError, asyncio.CancelledError):
+    with suppress(OSError):
         if ports := [replica.webhook_port for replica in replicas() if replica.ready]:
             their_reader, their_writer = await asyncio.open_connection(HOST_ADDRESS, random.choice(ports))
             await asyncio.gather(_copy(reader, their_writer), _copy(their_reader, writer))

@@ -1,7 +1,5 @@
 """Authentication and authorization of the embedded API server: bearer tokens, and rules as in RBAC."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """The server without a network, on a clock that a test moves."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta

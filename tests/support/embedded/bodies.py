@@ -1,7 +1,5 @@
 """Bodies of requests, as a client sends them: no more than the API demands."""
 
-from __future__ import annotations
-
 from typing import Any
 
 Object = dict[str, Any]

@@ -1,7 +1,5 @@
 """The embedded server in a thread of its own, for tests that use it over HTTP as they use a real one."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, asynccontextmanager, contextmanager
 from typing import Any

@@ -1,7 +1,5 @@
 """What goes wrong with a request, and how often it did."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """The proxy itself: a loop in a thread, with a certificate of an authority that was made for the test."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import ssl
@@ -211,7 +209,7 @@ class FaultProxy:
         try:
             await self._be_silent(http)
             answer = await self._answer(http)
-        except (OSError, ClientError):
+        except OSError, ClientError:
             """Of a server that is away, or a client that is gone."""
         except Exception as error:  # noqa: BLE001 - it fails the test at its end
             self.defects.append(error)

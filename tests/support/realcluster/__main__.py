@@ -5,8 +5,6 @@ If one is still missing, the tests that need it are skipped. The exit code is th
 `python -m realcluster serve KUBECONFIG` starts an API server, writes that file, and serves until Ctrl-C.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import sys

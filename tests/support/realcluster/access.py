@@ -1,7 +1,5 @@
 """ServiceAccounts with their rules and kubeconfigs, and the rules that `deploy/manifests` has."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial

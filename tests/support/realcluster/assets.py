@@ -1,7 +1,5 @@
 """The binaries of the real API server: their pinned versions, and where the tests look for them."""
 
-from __future__ import annotations
-
 import os
 import platform
 import shutil

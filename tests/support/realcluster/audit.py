@@ -1,7 +1,5 @@
 """What a ServiceAccount asked of the API server, and which response came: from the server's own audit log."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from dataclasses import dataclass

@@ -5,8 +5,6 @@ packets before TCP sees them, so the client's kernel gets neither an acknowledge
 Linux, and with some kernels also root.
 """
 
-from __future__ import annotations
-
 import asyncio
 import fcntl
 import socket

@@ -5,8 +5,6 @@ are in the `go.mod` beside this file. The first build takes minutes, and its res
 The links are put into FOLDER. With names, such as `etcd`, only those binaries are built.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

@@ -3,8 +3,6 @@
 It is not the scheduler's driver on purpose: what is tested is not what tests with.
 """
 
-from __future__ import annotations
-
 import json
 import socket
 import ssl
@@ -12,7 +10,7 @@ import time
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
-from http.client import HTTPConnection, HTTPException, HTTPResponse
+from http.client import HTTPConnection, HTTPException, HTTPResponse, HTTPSConnection
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlencode, urlsplit
@@ -126,24 +124,6 @@ OLD_EVENTS = Resource("", "v1", "events")
 CRDS = Resource("apiextensions.k8s.io", "v1", "customresourcedefinitions")
 
 
-class _TlsConnection(HTTPConnection):
-    """Wraps its socket before it connects, so that `close` always has it.
-
-    `HTTPSConnection` wraps afterwards. Before Python 3.11.8, that leaves an `SSLSocket` open if the server
-    resets the connection in between, as one does that is killed (python/cpython#113280).
-    """
-
-    def __init__(self, host: str, port: int | None, seconds: float, tls: ssl.SSLContext) -> None:
-        super().__init__(host, port, timeout=seconds)
-        self._tls = tls
-
-    def connect(self) -> None:
-        self.sock = self._tls.wrap_socket(socket.socket(), server_hostname=self.host)
-        self.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        self.sock.settimeout(self.timeout)
-        self.sock.connect((self.host, self.port))
-
-
 class Client:
     """Requests to one server as one user; every request has its own connection."""
 
@@ -241,7 +221,7 @@ class Client:
         assert place.hostname is not None
         if self._tls is None:
             return HTTPConnection(place.hostname, place.port, timeout=timeout_seconds)
-        return _TlsConnection(place.hostname, place.port, timeout_seconds, self._tls)
+        return HTTPSConnection(place.hostname, place.port, timeout=timeout_seconds, context=self._tls)
 
     def _send(
         self,

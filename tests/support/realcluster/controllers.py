@@ -1,7 +1,5 @@
 """Starts kube-controller-manager, for the tests that need Kubernetes' own controllers."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from programs import CONTROLLER_MANAGER

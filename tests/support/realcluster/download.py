@@ -3,8 +3,6 @@
 Tests never download, because that would count against their time limit: `python -m realcluster` runs first.
 """
 
-from __future__ import annotations
-
 import asyncio
 import fcntl
 import sys

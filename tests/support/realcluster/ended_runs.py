@@ -1,7 +1,5 @@
 """Stores thousands of Runs in seconds, such as the ended ones that pile up in a cluster over time."""
 
-from __future__ import annotations
-
 import json
 import secrets
 import uuid

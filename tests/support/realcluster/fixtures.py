@@ -4,8 +4,6 @@ Each test process (each worker of pytest-xdist) has its own pair of servers: sta
 asks for it, and gone with the process, however that ends.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator, Sequence
 from typing import Protocol

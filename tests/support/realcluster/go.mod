@@ -4,7 +4,7 @@
 // To move to another version, change the requires and the replaces and run `go mod tidy`.
 module kruntimes.io/tests/cluster
 
-go 1.26.0
+go 1.27.0
 
 tool (
 	go.etcd.io/etcd/server/v3

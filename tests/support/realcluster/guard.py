@@ -6,8 +6,6 @@ itself ends the guard with its exit code. What the servers have stored is thrown
 time to stop.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

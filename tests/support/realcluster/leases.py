@@ -1,7 +1,5 @@
 """The Lease as it was written, version by version, and how long nobody renewed it."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable, Mapping

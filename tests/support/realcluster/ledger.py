@@ -1,7 +1,5 @@
 """The test's own view of a namespace: every version of its Runs and Pods, and the invariants of each."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable, Mapping
@@ -99,7 +97,7 @@ class Follower:
         while not self._closed.is_set():
             try:
                 self._go_on()
-            except (OSError, HTTPException):
+            except OSError, HTTPException:
                 self._closed.wait(_PAUSE_SECONDS)
         self._close_watch()
 

@@ -3,8 +3,6 @@
 It may be killed and started again, or stand still for a while, as servers in a cluster do.
 """
 
-from __future__ import annotations
-
 import os
 import secrets
 import signal

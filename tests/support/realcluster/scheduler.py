@@ -1,7 +1,5 @@
 """The scheduler as its own process, under an account of its own."""
 
-from __future__ import annotations
-
 import json
 import re
 import signal

@@ -4,8 +4,6 @@ The schedulers reach the two through balancers. The test itself uses the cluster
 these faults meets, so that it sees every version of each object.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Starts etcd and kube-apiserver on free loopback ports, with flags for tests and nothing else."""
 
-from __future__ import annotations
-
 import json
 import secrets
 import shutil

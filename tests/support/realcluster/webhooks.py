@@ -1,7 +1,5 @@
 """Admission webhooks for one namespace of a real API server, served on loopback by the test."""
 
-from __future__ import annotations
-
 import base64
 import json
 import socket

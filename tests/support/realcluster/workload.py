@@ -1,7 +1,5 @@
 """Runs and Runtime Pods on a real API server, written as their owners would write them."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import closing, contextmanager
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """`python -m realplatform PROGRAMS CHECKOUT [PYTEST OPTION ...]`: checks the input, and runs pytest."""
 
-from __future__ import annotations
-
 import argparse
 import os
 import sys

@@ -1,7 +1,5 @@
 """A container as a local process, with PID and mount namespaces of its own and no image."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """The fixtures of `tests/platform`. `python -m realplatform` loads this module as a plugin of pytest."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import closing
 

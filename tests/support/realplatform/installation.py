@@ -1,7 +1,5 @@
 """Installs the platform's chart without its scheduler, and `deploy/manifests` in its place."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

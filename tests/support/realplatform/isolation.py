@@ -5,8 +5,6 @@ network has only loopback. The PID namespace ends all processes with the command
 stay readable and writable: this is no protection against the platform's programs themselves.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import signal

@@ -3,8 +3,6 @@
 It knows no images, resource limits, liveness probes, init containers, exec or port-forward.
 """
 
-from __future__ import annotations
-
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager, closing, suppress

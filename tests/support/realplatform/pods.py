@@ -4,8 +4,6 @@ All Pods share one network and one file system. So each port and each mount path
 replaced by one that only this Pod uses.
 """
 
-from __future__ import annotations
-
 import base64
 import itertools
 import os

@@ -1,7 +1,5 @@
 """The release of the platform that the user named: a folder of programs, and a checkout."""
 
-from __future__ import annotations
-
 import os
 import re
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """A Runtime whose Pods execute shell commands, and a steady stream of Runs for it."""
 
-from __future__ import annotations
-
 import random
 import threading
 from collections import Counter

@@ -1,7 +1,5 @@
 """Stands in for kube-proxy: the cluster IP of a Service leads to its ready Pods, each in turn."""
 
-from __future__ import annotations
-
 import itertools
 import select
 import socket

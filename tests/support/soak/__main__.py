@@ -3,8 +3,6 @@
 Exit 1 where a rule was broken. The same seed draws the same faults in the same order.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import sys

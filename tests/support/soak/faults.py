@@ -1,7 +1,5 @@
 """The faults of the soak. Each is made of a site, one of its schedulers, and chances drawn beforehand."""
 
-from __future__ import annotations
-
 import signal
 import socket
 from collections.abc import Callable, Mapping

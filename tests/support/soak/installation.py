@@ -1,7 +1,5 @@
 """What the soak strikes: API servers, schedulers, Pods that beat, and Runs that come and go."""
 
-from __future__ import annotations
-
 import socket
 import threading
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """Strikes a site until its time is over. Between the faults are calms, in which all that fits is placed."""
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """A cluster in which Runs wait for several causes, and some have waited long enough for an estimate."""
 
-from __future__ import annotations
-
 from random import Random
 
 from kruntimes_core.testing import affinity_object, term_object

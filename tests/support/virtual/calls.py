@@ -1,7 +1,5 @@
 """What a call to an API server is about, the words of its responses, and faults that several tests share."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass

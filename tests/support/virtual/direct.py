@@ -1,7 +1,5 @@
 """A `Transport` that ends in an `ApiServer` in the same process, so that virtual time can pass."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import AsyncGenerator
@@ -42,7 +40,7 @@ class DirectTransport:
             sent = sent_error(error)
         return Response(sent.code, sent.body)
 
-    async def stream(self, call: Call) -> AsyncGenerator[bytes, None]:
+    async def stream(self, call: Call) -> AsyncGenerator[bytes]:
         """See `Transport`."""
         request, info = self._received(call, watch=True)
         renderer, options = renderer_of(self._api, request, info), list_options(request.query)

@@ -1,7 +1,5 @@
 """The live page of a site's scheduler, without HTTP."""
 
-from __future__ import annotations
-
 import html
 import re
 from urllib.parse import parse_qsl

@@ -1,14 +1,12 @@
 """A cluster in virtual time, and a scheduler on it."""
 
-from __future__ import annotations
-
 import asyncio
 import io
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 from copy import deepcopy
 from random import Random
-from typing import Any, TypeVar
+from typing import Any
 
 from kruntimes_core.cluster.leader_election.protocol import AlwaysLeading
 from kruntimes_core.cluster.observability.log import Level, Log
@@ -20,7 +18,6 @@ from kruntimes_core.testing.harness import ObjectTracker, SimulatedCluster
 from virtual.time import InlinePlanner, VirtualClock, run_virtual
 from virtual.transport import FaultyTransport
 
-_T = TypeVar("_T")
 _BEAT_SECONDS = 5.0
 Backup = tuple[Any, int, Any]
 
@@ -137,20 +134,20 @@ class SchedulerCluster(VirtualCluster):
         return self.lines.getvalue()
 
 
-def play(
+def play[T](
     profiles: Profiles,
-    scene: Callable[[Any], Awaitable[_T]],
+    scene: Callable[[Any], Awaitable[T]],
     *,
     on: Callable[..., Any] = SchedulerCluster,
     **options: Any,
-) -> _T:
+) -> T:
     """Play a scene in virtual time on a new cluster, and return the scene's result.
 
     on: the class of the cluster. Its method `playing` says what is checked and stopped afterwards.
     options: further arguments of that class. `SchedulerCluster` takes those of `Scheduler`.
     """
 
-    async def main() -> _T:
+    async def main() -> T:
         site = on(profiles, **options)
         async with site.playing():
             return await scene(site)

@@ -3,8 +3,6 @@
 Only what happens on the loop counts: nothing on it may wait for a thread or a socket.
 """
 
-from __future__ import annotations
-
 import asyncio
 import io
 import selectors
@@ -12,7 +10,7 @@ from collections.abc import Callable, Collection, Coroutine, Mapping
 from datetime import datetime, timedelta
 from functools import wraps
 from types import MappingProxyType
-from typing import Any, TypeVar
+from typing import Any
 
 from kruntimes_core.cluster.observability.log import Log
 from kruntimes_core.engine.clock import SECOND, Now
@@ -23,8 +21,6 @@ from kruntimes_core.plugin_execution.hook_durations import HookDurations
 from kruntimes_core.plugin_execution.slow_calls import SlowCalls
 from kruntimes_core.plugin_execution.worker_and_watchdog import Block, Done
 from kruntimes_core.testing.builders import NOW
-
-_T = TypeVar("_T")
 
 
 class StandstillError(RuntimeError):
@@ -60,10 +56,10 @@ class VirtualLoop(asyncio.SelectorEventLoop):
         """Seconds since the beginning."""
         return self._jumping.seconds
 
-    def run_in_executor(self, executor: object, func: Callable[..., _T], *args: Any) -> asyncio.Future[_T]:  # type: ignore[override]
+    def run_in_executor[T](self, executor: object, func: Callable[..., T], *args: Any) -> asyncio.Future[T]:  # type: ignore[override]
         """Call it on the loop: virtual time would not wait for a thread."""
 
-        async def call() -> _T:
+        async def call() -> T:
             return func(*args)
 
         return self.create_task(call())
@@ -91,7 +87,7 @@ class VirtualClock:
         self._slept += seconds
 
 
-def run_virtual(main: Coroutine[Any, Any, _T]) -> _T:
+def run_virtual[T](main: Coroutine[Any, Any, T]) -> T:
     """Run `main` in virtual time and give its result."""
     with asyncio.Runner(loop_factory=VirtualLoop) as runner:
         return runner.run(main)

@@ -1,7 +1,5 @@
 """A `Transport` to an embedded API server in virtual time, and whatever may go wrong on the way to it."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import AsyncGenerator, Callable, Iterator
@@ -58,7 +56,7 @@ class Stream:
         lines = b"".join(chunk for _, chunk in self._due).splitlines(keepends=True)
         self._due = deque((_now(), line) for line in reversed(lines))
 
-    async def chunks(self) -> AsyncGenerator[bytes, None]:
+    async def chunks(self) -> AsyncGenerator[bytes]:
         """What arrives, until the server has ended it."""
         while not (self._ended and not self._due and not self.silent):
             self._changed.clear()
@@ -133,7 +131,7 @@ class FaultyTransport:
         except TimeoutError as error:
             raise MaybeSentError(f"no response within {call.timeout_seconds:g} s") from error
 
-    async def stream(self, call: Call) -> AsyncGenerator[bytes, None]:
+    async def stream(self, call: Call) -> AsyncGenerator[bytes]:
         """See `Transport`."""
         self._note(call)
         what = target(call)
@@ -179,7 +177,7 @@ class FaultyTransport:
             return status(410, "Expired", "too old resource version")
         return None
 
-    async def _pass_on(self, inner: AsyncGenerator[bytes, None], stream: Stream) -> None:
+    async def _pass_on(self, inner: AsyncGenerator[bytes], stream: Stream) -> None:
         async with aclosing(inner):
             async for chunk in inner:
                 stream.put(chunk)

@@ -3,8 +3,6 @@
 With `--upgrade`, the image gets the newest versions of what it needs, too.
 """
 
-from __future__ import annotations
-
 import sys
 
 from deploy_files import version

@@ -1,7 +1,5 @@
 """The lock files of the image: what an index gives, in exact versions, each file by its hash."""
 
-from __future__ import annotations
-
 import subprocess
 import tomllib
 from pathlib import Path
@@ -14,7 +12,7 @@ ROOT = DEPLOY.parent
 NAMES = ("requirements.lock", "build.lock")
 """What the scheduler needs to run, and what builds its wheels."""
 
-_OLDEST_PYTHON = "3.11"
+_OLDEST_PYTHON = "3.15"
 _PIP = "pip>=26.2"
 """Installs plugins in the image. An older pip would apply the constraints to build backends too."""
 

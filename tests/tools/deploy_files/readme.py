@@ -1,7 +1,5 @@
 """The chart's README, which the manual includes: it is made from `values.yaml` and `Chart.yaml`."""
 
-from __future__ import annotations
-
 import yaml
 
 from deploy_files.schema import Value, documented_values

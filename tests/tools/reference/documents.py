@@ -6,13 +6,11 @@ keys. With `added-keys` instead of `document`, the table also leaves out the key
 Neighbouring keys with the same docstring share a row.
 """
 
-import ast
-import inspect
-import sys
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from itertools import groupby
-from operator import attrgetter, itemgetter
+from operator import itemgetter
 from pkgutil import resolve_name
+from types import get_original_bases
 from typing import get_args, get_origin, get_type_hints, is_typeddict
 
 from reference.docstrings import of_attributes
@@ -74,7 +72,4 @@ def _texts(kind: type) -> dict[str, str]:
 
 
 def _bases(kind: type) -> list[type]:
-    """Read the bases from the source, because a TypedDict of Python 3.11 does not keep them."""
-    (definition,) = ast.parse(inspect.getsource(kind)).body
-    names = (ast.unparse(base).partition("[")[0] for base in definition.bases)
-    return list(filter(is_typeddict, (attrgetter(name)(sys.modules[kind.__module__]) for name in names)))
+    return list(filter(is_typeddict, (get_origin(base) or base for base in get_original_bases(kind))))

@@ -3,6 +3,7 @@
 import inspect
 import re
 import textwrap
+from annotationlib import Format, get_annotations
 from collections.abc import Callable, Iterator
 from enum import EnumType
 
@@ -110,7 +111,7 @@ def _members(kind: type) -> Iterator[tuple[list[str], str]]:
             continue  # such as `Targets.get`, which only raises an error
         text = inspect.getdoc(member) or ""
         if isinstance(value, property):
-            yield [f"{name}: {value.fget.__annotations__['return']}"], text
+            yield [f"{name}: {get_annotations(value.fget, format=Format.STRING)['return']}"], text
         else:
             yield [name + re.sub(r"^\(self(, )?", "(", _signature(member))], text
 
@@ -125,10 +126,11 @@ def _entries(heading: str, entries: list[tuple[list[str], str]]) -> Iterator[str
 
 
 def _signature(function: Callable[..., object]) -> str:
-    whole = inspect.signature(function)
+    whole = inspect.signature(function, annotation_format=Format.STRING)
     public = whole.replace(parameters=[one for one in whole.parameters.values() if one.name[0] != "_"])
-    # Annotations are strings in our source, so `inspect` shows them in quotes.
-    text = re.sub(r"(: |-> )'(.*?)'", r"\1\2", str(public))
+    text = public.format(quote_annotation_strings=False)
+    # The constructor of a dataclass gives its types with their modules.
+    text = re.sub(r"\b(kruntimes_core|collections)[a-z_.]*\.", "", text)
     text = re.sub(r"<(\w+\.\w+): [^>]*>", r"\1", text)
     return text.replace("<factory>", "...").replace("datetime.", "")
 

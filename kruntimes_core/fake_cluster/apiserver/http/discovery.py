@@ -4,8 +4,6 @@ The OpenAPI documents do not describe the whole API. They have one patch operati
 kubectl that the server validates fields itself, and the schemas of custom resources for `kubectl explain`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 
 from kruntimes_core.fake_cluster.apiserver.encoding import encode

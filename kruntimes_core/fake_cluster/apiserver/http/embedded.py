@@ -1,7 +1,5 @@
 """Runs the in-memory API server on a TCP port of the loopback interface."""
 
-from __future__ import annotations
-
 import random
 import sys
 import uuid

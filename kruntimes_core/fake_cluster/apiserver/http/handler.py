@@ -1,7 +1,5 @@
 """Reads HTTP requests, authorizes them, and routes each to a resource, a watch or a discovery document."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from dataclasses import replace

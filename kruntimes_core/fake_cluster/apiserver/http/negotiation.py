@@ -3,8 +3,6 @@
 Bodies and responses are JSON or YAML, except for the bodies that `protobuf` reads.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from functools import lru_cache
 from typing import Any

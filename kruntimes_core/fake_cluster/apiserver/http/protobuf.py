@@ -4,8 +4,6 @@ Both commands use a typed client, which always sends its bodies in this format. 
 an envelope. Field 1 of the envelope has the apiVersion and the kind, and field 2 has the object.
 """
 
-from __future__ import annotations
-
 from base64 import b64encode
 from collections.abc import Iterator, Mapping
 

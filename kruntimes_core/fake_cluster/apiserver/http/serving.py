@@ -1,7 +1,5 @@
 """Turns a request for a resource into a call of the `ApiServer`, and builds the response, without I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 

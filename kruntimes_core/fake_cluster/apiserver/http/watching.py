@@ -1,7 +1,5 @@
 """Streams a watch to its client, line by line, until either side ends it."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 

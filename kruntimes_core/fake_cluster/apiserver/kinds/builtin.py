@@ -4,8 +4,6 @@ A Namespace is Active until it is deleted, then Terminating until it is empty. A
 leader election does.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from kruntimes_core.fake_cluster.apiserver.errors import FieldError, forbidden_request, invalid

@@ -1,7 +1,5 @@
 """ConfigMaps, for plugins that watch them."""
 
-from __future__ import annotations
-
 import re
 from base64 import b64decode
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """CustomResourceDefinitions, and the custom resources that they describe; a changed one is served at once."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Iterator, Mapping
 from functools import lru_cache

@@ -3,8 +3,6 @@
 They are stored in the core/v1 form. The new group validates strictly, and the old one leniently.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 from kruntimes_core.fake_cluster.apiserver.errors import FieldError, invalid, required

@@ -1,7 +1,5 @@
 """Nodes, for plugins that watch them. Their spec and status are read, but not validated."""
 
-from __future__ import annotations
-
 from kruntimes_core.fake_cluster.apiserver.kinds.strategy import Decoded
 from kruntimes_core.fake_cluster.apiserver.kinds.typed import TypedStrategy
 from kruntimes_core.fake_cluster.apiserver.objects import without

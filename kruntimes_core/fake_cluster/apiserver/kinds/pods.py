@@ -1,7 +1,5 @@
 """The defaults of a new Pod, the changes that an update may make, and the grace period of a deletion."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

@@ -5,8 +5,6 @@ A `Resource` describes one kind in one API version. For each write, the server c
 may not set, and last a `problems_of_*` method that validates the result. No method changes its arguments.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Any

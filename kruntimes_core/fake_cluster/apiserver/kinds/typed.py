@@ -4,8 +4,6 @@ A field of a wrong type cannot be read at all. Times are written anew as Go writ
 or six digits for a MicroTime.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from copy import deepcopy
 from functools import cache

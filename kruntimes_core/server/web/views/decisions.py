@@ -1,7 +1,5 @@
 """The view Decisions: what the scheduler has decided lately."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Sequence
 from datetime import datetime

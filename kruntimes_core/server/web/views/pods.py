@@ -1,7 +1,5 @@
 """The view Pods: the state and the load of each Runtime Pod."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
@@ -51,7 +49,7 @@ class PodsView(View):
         # These lists have plain values, as an object for each of 5,000 Pods would set off the garbage
         # collector.
         loads = _loads(found)
-        states = list(map(_state, found, loads))
+        states = list(map(_state, found, loads, strict=True))
         by_state = _indexes_by_state(found, states)
         wanted = by_state.get(self.filters["state"], []) if self.filters["state"] else range(len(found))
         counts = Counter({state: len(indexes) for state, indexes in by_state.items()})

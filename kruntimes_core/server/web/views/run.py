@@ -1,7 +1,5 @@
 """The view Run: why one Run waits, or where it was placed."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Mapping
 from typing import ClassVar, NamedTuple

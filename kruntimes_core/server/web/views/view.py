@@ -1,11 +1,9 @@
 """What all views of the live page share: their filters, the search, and the pages of a table."""
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
-from typing import ClassVar, Generic, TypeVar
+from typing import ClassVar
 
 import click
 
@@ -14,7 +12,6 @@ from kruntimes_core.engine.clock import Now
 from kruntimes_core.model.messages import InputError
 from kruntimes_core.server.object_names import POD, RUN, RUNTIME, Kind
 
-T = TypeVar("T")
 Values = dict[str, object]
 ROWS = 50
 """The number of rows on one page of a table."""
@@ -23,7 +20,7 @@ _KINDS = {"runtime": RUNTIME, "pod": POD, "run": RUN}
 FIELDS_WITH_POD = {"namespace": "Namespace", "runtime": "Runtime", "pod": "Pod", "search": "Search"}
 
 
-class Rows(Generic[T]):
+class Rows[T]:
     """One page of a table. A number past the end gives the last page, because an open table may shrink."""
 
     def __init__(self, rows: Sequence[T], page: int, total: int | None = None) -> None:
@@ -106,7 +103,7 @@ class View(ABC):
     def _in_scope(self, namespace: str, runtime: str) -> bool:
         return self._matches_filter("namespace", namespace) and self._matches_filter("runtime", runtime)
 
-    def _search(self, rows: Iterable[T], texts: Callable[[T], Iterable[str | None]]) -> list[T]:
+    def _search[T](self, rows: Iterable[T], texts: Callable[[T], Iterable[str | None]]) -> list[T]:
         """Return the rows that have the search term in one of their `texts`, ignoring case and backticks."""
         search = searchable(self.filters["search"])
         return [row for row in rows if not search or search in searchable(*texts(row))]

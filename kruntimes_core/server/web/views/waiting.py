@@ -1,7 +1,5 @@
 """The view Waiting: why Runs wait, and which Runs each row has."""
 
-from __future__ import annotations
-
 import heapq
 from collections import Counter
 from collections.abc import Callable, Mapping

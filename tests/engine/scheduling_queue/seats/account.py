@@ -1,7 +1,5 @@
 """What a judge knows of the Pods, the Runs and the limits. It shares no code with the scheduler."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import NamedTuple
 

@@ -3,8 +3,6 @@
 It asks the engine only which Pods are held or paused, because other tests judge those.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from math import inf
 

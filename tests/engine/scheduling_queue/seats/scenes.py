@@ -1,7 +1,5 @@
 """Seeded scenes in which Runs compete for seats under all supplied plugins, while everything else changes."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import partial
 from itertools import count, product

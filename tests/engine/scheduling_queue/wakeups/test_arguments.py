@@ -1,7 +1,5 @@
 """The arguments that a hook takes and reads decide which changes wake a waiting Run."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from datetime import datetime, timedelta
 from typing import Any

@@ -1,7 +1,5 @@
 """Classes of waiting Runs: order, one evaluation for all, and capacity that is handed on."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

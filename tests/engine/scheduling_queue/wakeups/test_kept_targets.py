@@ -1,7 +1,5 @@
 """A prefilter may keep `targets` in its state, for a later hook to read."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any

@@ -1,7 +1,5 @@
 """A Pod that is new, changed or emptier wakes the Runs that wait for its Runtime."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """A reload wakes each waiting Run once, and no result of the former profiles is used afterwards."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from typing import Any
 

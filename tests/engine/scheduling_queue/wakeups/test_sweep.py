@@ -1,7 +1,5 @@
 """The periodic sweep of waiting Runs places one (a rescue) only if a wakeup was lost, also under load."""
 
-from __future__ import annotations
-
 from functools import partial
 
 import pytest

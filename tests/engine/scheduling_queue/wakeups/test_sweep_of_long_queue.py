@@ -1,7 +1,5 @@
 """A sweep tries only a few of the classes that cannot start, and still each class that can."""
 
-from __future__ import annotations
-
 from contextlib import contextmanager
 
 import pytest

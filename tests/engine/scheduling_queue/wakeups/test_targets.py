@@ -1,7 +1,5 @@
 """A target that appears or ends wakes the Runs whose affinity matches it."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

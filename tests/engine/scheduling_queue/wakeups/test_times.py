@@ -1,7 +1,5 @@
 """Timers wake Runs after a retry delay, a backoff or the `retry_at` of a rejection."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 import pytest

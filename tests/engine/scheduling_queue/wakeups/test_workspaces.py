@@ -1,7 +1,5 @@
 """Every change of a workspace wakes the Runs that use it."""
 
-from __future__ import annotations
-
 import pytest
 
 from harness import SteppedScheduler

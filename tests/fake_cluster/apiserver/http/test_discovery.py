@@ -1,7 +1,5 @@
 """The discovery endpoints: kinds, schemas, health and version."""
 
-from __future__ import annotations
-
 import json
 
 from embedded.place import serving

@@ -1,7 +1,5 @@
 """Requests over HTTP: status codes, headers and encoding."""
 
-from __future__ import annotations
-
 import pytest
 
 from embedded.bodies import NAMESPACE, run_body

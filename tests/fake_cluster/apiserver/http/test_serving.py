@@ -1,7 +1,5 @@
 """Starting and stopping the HTTP server, and the requests that it refuses."""
 
-from __future__ import annotations
-
 import asyncio
 import io
 

@@ -1,7 +1,5 @@
 """Watches over HTTP: bookmarks, expired versions and disconnects."""
 
-from __future__ import annotations
-
 from contextlib import closing
 
 import pytest

@@ -1,7 +1,5 @@
 """Fixtures: a new API server, and a client for its Pods."""
 
-from __future__ import annotations
-
 import pytest
 
 from embedded.api import ResourceClient, new_api

@@ -1,7 +1,5 @@
 """Which fields of a Pod may change, and through which subresource."""
 
-from __future__ import annotations
-
 from embedded.api import ResourceClient, causes, refusal
 from embedded.bodies import pod_body
 from kruntimes_core.fake_cluster.apiserver.kinds.strategy import STRATEGIC

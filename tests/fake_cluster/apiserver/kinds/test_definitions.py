@@ -1,7 +1,5 @@
 """CustomResourceDefinitions, as a real server treats them."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from embedded.api import ResourceClient, causes, refusal

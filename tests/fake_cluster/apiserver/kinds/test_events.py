@@ -1,7 +1,5 @@
 """Events, one object that is seen through two groups."""
 
-from __future__ import annotations
-
 import pytest
 
 from embedded.api import ResourceClient, causes, refusal

@@ -1,7 +1,5 @@
 """Namespaces and Leases, as a real server treats them."""
 
-from __future__ import annotations
-
 import pytest
 
 from embedded.api import ResourceClient, causes, refusal

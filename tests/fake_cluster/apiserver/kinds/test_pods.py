@@ -1,7 +1,5 @@
 """Pods are defaulted, validated and decoded as on a real server."""
 
-from __future__ import annotations
-
 import pytest
 
 from embedded.api import ResourceClient, causes, refusal
