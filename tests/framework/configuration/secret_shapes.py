@@ -2,7 +2,6 @@
 
 import configparser
 import dataclasses
-import itertools
 import random
 from collections import deque
 from collections.abc import Mapping, Sequence
@@ -63,7 +62,8 @@ class Shapes:
 
     def __init__(self, seed):
         self.random = random.Random(seed)
-        self.numbers = itertools.count()
+        # pydantic may copy this object with a validator, and `itertools.count` cannot be copied.
+        self.numbers = iter(range(1_000_000))
         self.secrets = set()
         """What pydantic has validated into a secret so far."""
 
