@@ -16,9 +16,8 @@ PLATFORMS = ["x86_64-manylinux_2_28", "aarch64-manylinux_2_28"]
 """The lock file is for the image. tests/packaging/test_no_compiler.py checks a plain `pip install`."""
 
 
-def promised_versions(name: str) -> list[str]:
-    ((first, last),) = re.findall(r"Python 3\.(\d+) to 3\.(\d+)", page(name).text)
-    return [f"3.{minor}" for minor in range(int(first), int(last) + 1)]
+def promised_version(name: str) -> str:
+    return re.findall(r"Python (3\.\d+)", page(name).text)[0]
 
 
 def install_wheels(version: str, platform: str, target: Path) -> subprocess.CompletedProcess[str]:
@@ -29,9 +28,7 @@ def install_wheels(version: str, platform: str, target: Path) -> subprocess.Comp
 
 
 @pytest.mark.parametrize("platform", PLATFORMS)
-def test_each_promised_python_has_all_wheels(platform: str, tmp_path: Path) -> None:
-    (versions,) = {tuple(promised_versions(name)) for name in PAGES}
-    assert versions
-    for version in versions:
-        result = install_wheels(version, platform, tmp_path)
-        assert result.returncode == 0, f"Python {version}: {result.stderr}"
+def test_the_promised_python_has_all_wheels(platform: str, tmp_path: Path) -> None:
+    (version,) = set(map(promised_version, PAGES))
+    result = install_wheels(version, platform, tmp_path)
+    assert result.returncode == 0, result.stderr

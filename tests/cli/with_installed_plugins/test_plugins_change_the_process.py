@@ -17,9 +17,13 @@ from tests.cli.plugin_folder import PLACES, PluginFolder, run_command, run_toget
 PLUGIN = """
 import asyncio, decimal, faulthandler, locale, os, resource, signal, sys, tempfile, time, warnings
 
-class Policy(asyncio.DefaultEventLoopPolicy):
-    def new_event_loop(self):
-        raise RuntimeError("no loop")
+def set_policy():
+    with warnings.catch_warnings(action="ignore"):  # policies are deprecated, but libraries still set them
+        class Policy(asyncio.DefaultEventLoopPolicy):
+            def new_event_loop(self):
+                raise RuntimeError("no loop")
+
+        asyncio.set_event_loop_policy(Policy())
 
 def new_folder():
     os.chmod(folder := tempfile.mkdtemp(), 0o700)  # under the strict umask, only root could use it
@@ -69,7 +73,7 @@ CHANGES = {
     "no search path": "sys.path.clear()",
     "the filters of warnings": "warnings.simplefilter('error')",
     "the precision of decimals": "decimal.DefaultContext.prec = decimal.getcontext().prec = 1",
-    "the kind of event loop": "asyncio.set_event_loop_policy(Policy())",
+    "the kind of event loop": "set_policy()",
     "what a signal does": "faulthandler.register(signal.SIGTERM, os.open('/dev/null', 1), chain=False)",
     "nothing": "pass",
 }
