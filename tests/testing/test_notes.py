@@ -69,6 +69,7 @@ def test_a_similar_rule_gets_no_note(checked, body):
 )
 def test_a_supplied_plugin_and_its_subclass_get_no_note(name):
     registry = PluginRegistry()
-    registry.register("Subclass", type("Subclass", (registry.load(name).value,), {}))
+    # In the package `tests`, the check would parse each test file that this process has imported.
+    registry.register("Subclass", type("Subclass", (registry.load(name).value,), {"__module__": "acme"}))
     arguments = {"limits": {}} if name == "Quota" else None
     assert [check_conformance(registry, plugin, arguments).notes for plugin in (name, "Subclass")] == [[], []]
