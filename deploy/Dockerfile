@@ -53,6 +53,8 @@ COPY --from=build --chown=0:65532 /opt/kruntimes /opt/kruntimes
 # The image's user may add packages, so a Dockerfile needs no `USER root` that it could forget to undo. The sticky bit keeps that
 # user from changing or removing what is already there.
 RUN cd /opt/kruntimes && chmod 1775 . bin include lib/*/site-packages lib/*/site-packages/__pycache__
+# Python complains at each start if a folder that plugins.pth names does not exist.
+RUN mkdir /plugins
 ENV PATH=/opt/kruntimes/bin:$PATH \
     PYTHONDONTWRITEBYTECODE=1 \
     PYTHONSAFEPATH=1 \

@@ -100,6 +100,8 @@ def _serve(requests: socket.socket) -> None:
     while descriptors := socket.recv_fds(requests, 1, 4)[1]:
         if os.fork() == 0:
             requests.close()
+            # `recv_fds` has imported it, and the command would not have.
+            del sys.modules["array"]
             _become_the_command(*descriptors)
             return
         for descriptor in descriptors:

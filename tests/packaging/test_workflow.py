@@ -23,11 +23,12 @@ def test_it_runs_both_test_lines_as_they_are_documented():
     assert commands("second-line")[-1] in (ROOT / "CONTRIBUTING.md").read_text().splitlines()
 
 
-def test_the_first_line_and_the_heavy_tests_run_on_each_supported_python():
+def test_each_job_runs_on_the_supported_python():
     classifiers = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["classifiers"]
     supported = [one.rpartition(" ")[2] for one in classifiers if ":: Python :: 3." in one]
-    assert WORKFLOW["jobs"]["first-line"]["strategy"]["matrix"]["python"] == supported
-    assert ".venv/bin/tox -e heavy" in commands("first-line")
+    for job in WORKFLOW["jobs"].values():
+        setups = [step for step in job["steps"] if "setup-python" in step.get("uses", "")]
+        assert [step["with"]["python-version"] for step in setups] == supported
 
 
 def test_it_may_only_read():

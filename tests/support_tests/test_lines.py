@@ -51,7 +51,7 @@ def test_the_first_line_met_no_deprecation(cache):
     assert tolerated == []
 
 
-def test_the_files_to_repeat_on_the_newest_python_exist():
+def test_the_files_to_repeat_in_the_awkward_environment_exist():
     """After a move, their heavy tests would otherwise be left out unnoticed."""
     assert [path for path in REPEATED if not (ROOT / path).exists()] == []
 

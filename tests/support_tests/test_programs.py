@@ -69,7 +69,7 @@ def test_a_failed_download_leaves_nothing_and_does_not_stop_the_others(
     channel: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     (channel / "noarch" / "server-1-0.tar.bz2").write_text("damaged")
-    server, node = Tool("server", Package("server", "1", True)), Tool("node", Package("node", "1"))
+    server, node = Tool("server", Package("server", "1")), Tool("node", Package("node", "1"))
     ensure([server, node], channel.as_uri())
     assert "server 1: could not be downloaded: " in capsys.readouterr().err
     assert sorted(os.listdir(cache())) == ["downloads.lock", "node-1"]

@@ -7,6 +7,7 @@ gives up.
 import socket
 import sys
 import time
+import urllib.error
 import urllib.request
 
 DECIDING = "kruntimes_scheduler_deciding "
@@ -27,6 +28,8 @@ def deciding(address: str, port: int) -> bool:
         with urllib.request.urlopen(f"http://{host}:{port}/metrics", timeout=5) as answer:
             lines = answer.read().decode().splitlines()
     except OSError as error:
+        if isinstance(error, urllib.error.HTTPError):
+            error.close()
         raise OSError(f"{address} does not serve its metrics: {error}") from error
     values = [line.removeprefix(DECIDING) for line in lines if line.startswith(DECIDING)]
     if len(values) != 1:

@@ -127,9 +127,13 @@ class OwnCode:
 
     def without_environment(self, texts: Iterable[str]) -> list[str]:
         """Leave out the values of environment variables, which may be secret, unless the source has them."""
-        literals = {node.value for node in self.nodes() if isinstance(node, ast.Constant)}
+        given = list(texts)
         variables = {value.strip() for value in os.environ.values()}
-        return [text for text in texts if text in literals or text.strip() not in variables]
+        suspects = {text for text in given if text.strip() in variables}
+        # Parsing takes seconds if the plugin is part of a large package.
+        if suspects:
+            suspects -= {node.value for node in self.nodes() if isinstance(node, ast.Constant)}
+        return [text for text in given if text not in suspects]
 
     # State
 

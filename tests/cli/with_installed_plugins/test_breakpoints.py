@@ -95,11 +95,11 @@ def test_a_breakpoint_hides_the_progress_bar_and_q_ends_the_plan(start: Start, t
     assert not (tmp_path / "enough").exists()
 
 
-@pytest.mark.parametrize("key", ["\x03", "\x04"], ids=["Ctrl-C", "Ctrl-D"])
-def test_a_control_key_ends_a_plan(start: Start, key: str) -> None:
+@pytest.mark.parametrize(("key", "echo"), [("\x03", "^C"), ("\x04", "^D")], ids=["Ctrl-C", "Ctrl-D"])
+def test_a_control_key_ends_a_plan(start: Start, key: str, echo: str) -> None:
     session = start(f"plan -f {shlex.quote(str(EXAMPLE))}")
     session.type(key)
-    assert session.end() in ((130, ""), (130, "^C"))
+    assert session.end() in ((130, ""), (130, echo))
 
 
 def test_debugging_with_redirected_input_and_output_leaves_the_json_valid(

@@ -28,7 +28,11 @@ def ensure(tools: Iterable[Tool] = TOOLS, channel: str = "conda-forge") -> None:
     if not _missing(wanted):
         return
     # The temporary folder is in the cache, so that a complete package moves to its place in one step.
-    with locked("downloads"), tempfile.TemporaryDirectory(prefix="unfinished-", dir=cache()) as scratch:
+    # After a failure, rattler may still be unpacking a dependency there while the folder is removed.
+    with (
+        locked("downloads"),
+        tempfile.TemporaryDirectory(prefix="unfinished-", dir=cache(), ignore_cleanup_errors=True) as scratch,
+    ):
         # Another process may have downloaded them while this one waited for the lock.
         if missing := _missing(wanted):
             say(f"downloading from {channel} into {cache()}: {', '.join(map(str, missing))}")
