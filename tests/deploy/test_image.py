@@ -49,7 +49,8 @@ def pins(text: str) -> dict[str, str]:
 
 
 def test_the_image_has_the_environment_of_the_scheduler_and_no_trace_of_its_build(image: Image) -> None:
-    assert [path.name for path in image.root.iterdir()] == ["opt"]
+    assert sorted(path.name for path in image.root.iterdir()) == ["opt", "plugins"]
+    assert list(image.path("/plugins").iterdir()) == []
     assert [path.name for path in image.path("/opt").iterdir()] == ["kruntimes"]
     programs = {path.name for path in image.path("/opt/kruntimes/bin").iterdir()}
     assert {"kruntimes", "kubectl-kruntimes", "python", "pip"} <= programs

@@ -64,7 +64,7 @@ def names(image: Image) -> list[str]:
 def volume(pod: Image, path: str) -> Path:
     """An empty volume in which the user of the image may write."""
     folder = pod.path(path)
-    folder.mkdir(parents=True)
+    folder.mkdir(parents=True, exist_ok=True)
     if os.geteuid() == 0:
         os.chown(folder, *map(int, pod.user.split(":")))
     return folder
@@ -176,7 +176,7 @@ def test_a_volume_brings_plugins(pod: Image, image: Image, wheels: Wheels, tmp_p
     built = builder.build(DEPLOY / "examples" / "plugins-volume.Dockerfile")
     rendered = render({"plugins": {"volume": {"image": {"reference": "registry.example.com/plugins:1"}}}})
     (mount,) = (m for m in rendered.pod["spec"]["containers"][0]["volumeMounts"] if m["name"] == "plugins")
-    shutil.copytree(built.root, pod.path(mount["mountPath"]))
+    shutil.copytree(built.root, pod.path(mount["mountPath"]), dirs_exist_ok=True)
     assert names(pod) == [*names(image), PLUGIN]
 
 
