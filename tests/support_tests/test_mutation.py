@@ -36,7 +36,16 @@ def test_only_the_mutants_that_no_test_catches_are_listed(tmp_path):
     for folder in ("kruntimes_core", "plugins"):
         (tmp_path / folder).symlink_to(ROOT / folder)
     done = subprocess.run(
-        [sys.executable, "-m", "pytest", "-q", "-p", "mutation", "test_sample.py", "--mutate", "sample.py"],
+        [
+            sys.executable,
+            "-m",
+            "pytest",
+            "-q",
+            "-Werror",
+            "-pmutation",
+            "test_sample.py",
+            "--mutate=sample.py",
+        ],
         cwd=tmp_path,
         env=os.environ | {"PYTHONPATH": str(ROOT / "tests/tools"), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"},
         capture_output=True,

@@ -3,7 +3,9 @@
 import hashlib
 import os
 import pickle
+import sys
 import time
+import traceback
 from typing import NamedTuple
 
 import coverage
@@ -47,6 +49,8 @@ def measure(session, sources, also):
             if (child := os.fork()) == 0:
                 try:
                     kept.write_bytes(pickle.dumps((versions, _measure(items, versions))))
+                except BaseException:  # noqa: BLE001 - the fork must not go on as a second pytest
+                    traceback.print_exc(file=sys.__stderr__)
                 finally:
                     os._exit(0)
             os.waitpid(child, 0)
@@ -62,6 +66,8 @@ def _load(file):
 def _measure(items, sources):
     tracer = coverage.Coverage(data_file=None, config_file=False, include=[str(file) for file in sources])
     tracer.set_option("run:disable_warnings", ["no-data-collected", "trace-changed"])
+    # The default tracer reports each line only once, and so not for each test.
+    tracer.set_option("run:core", "ctrace")
     seconds = {}
     tracer.start()
     for item in items:
