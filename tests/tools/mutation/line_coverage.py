@@ -49,7 +49,7 @@ def measure(session, sources, also):
             if (child := os.fork()) == 0:
                 try:
                     kept.write_bytes(pickle.dumps((versions, _measure(items, versions))))
-                except BaseException:  # noqa: BLE001 - the fork must not go on as a second pytest
+                except BaseException:  # noqa: BLE001 - `os._exit` would end the fork without showing why
                     traceback.print_exc(file=sys.__stderr__)
                 finally:
                     os._exit(0)
